@@ -173,8 +173,11 @@ impl Network {
 impl Drop for Network {
     fn drop(&mut self) {
         for n in 0..self.size {
-            // What was not made yet is not there to be removed.
-            let _ = ip(&format!("netns del {}", self.namespace(n)));
+            // A namespace lasts as long as a process or a socket is in it, and providers outlive members. So its link is removed by
+            // itself, or the next network would find the name taken. What was not made yet is not there to be removed.
+            let space = self.namespace(n);
+            let _ = ip(&format!("link del {space}"));
+            let _ = ip(&format!("netns del {space}"));
         }
         let _ = ip(&format!("link del {}", self.name));
     }
