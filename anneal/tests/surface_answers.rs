@@ -138,8 +138,9 @@ const QUESTIONS: &[&str] = &[
 ];
 
 /// Verbs that ask no cluster, or one that changes while they ask: those are tried with real members.
-const ASK_NOTHING: [&str; 9] = [
+const ASK_NOTHING: [&str; 10] = [
     "serve",
+    "ui",
     "completion",
     "config check",
     "config example",
