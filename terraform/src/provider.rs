@@ -393,6 +393,18 @@ impl Provider for Hosted {
         }
     }
 
+    async fn left_by_another_cluster(
+        &self,
+        ctx: &CallContext,
+        request: LookUpRequest<'_>,
+    ) -> Result<Option<String>, Failure> {
+        let asked = self.for_call(ctx, request.type_name, None).await?;
+        match (asked, request.properties) {
+            (Asked::Resource(resource), Some(wanted)) => resource.left_over(wanted).await,
+            _ => Ok(None),
+        }
+    }
+
     fn handed_on(&self, private: &[u8]) -> Option<Json> {
         let kept = Kept::of(private).ok().flatten()?;
         serde_json::to_value(Known::of(&kept)).ok()

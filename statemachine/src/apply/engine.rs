@@ -177,16 +177,21 @@ impl ApplyContext<'_> {
             if self.state.instance(id).row.told_on() == Some(host) {
                 let text = format!("its host {host} is gone, and with it what became of the call");
                 self.emit_instance(id, EventKind::Unknown, text);
-                self.edit(id, |row| {
-                    if let Some(effect) = &mut row.effect {
-                        effect.host = None;
-                    }
-                });
+                self.untie_call(id);
                 continue;
             }
             self.emit_instance(id, EventKind::Forgotten, format!("its host {host} is gone"));
             self.forget(id);
         }
         true
+    }
+
+    /// The host that a lost call was made from can't tell how it ended: any engine may look.
+    pub(super) fn untie_call(&mut self, id: InstanceId) {
+        self.edit(id, |row| {
+            if let Some(effect) = &mut row.effect {
+                effect.host = None;
+            }
+        });
     }
 }

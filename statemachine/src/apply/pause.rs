@@ -2,7 +2,7 @@
 
 use crate::command::Existing;
 use crate::context::ApplyContext;
-use crate::id::{EngineRef, ResourceId, StackId};
+use crate::id::{EngineRef, InstanceId, ResourceId, StackId};
 use crate::outcome::Outcome;
 use crate::row::Deadline;
 
@@ -42,6 +42,7 @@ impl ApplyContext<'_> {
         for engine in live {
             self.expire_engine(engine);
         }
+        self.distrust_hosts();
         self.take_over_what_was_made();
         let index = self.index;
         let cluster = &mut self.state.cluster;
@@ -52,6 +53,15 @@ impl ApplyContext<'_> {
         cluster.drained.clear();
         self.touch_cluster();
         self.pause_cluster(true)
+    }
+
+    /// A host drops the answer to a call once its cluster has the result, and the cluster before may have come that far. So a host
+    /// that knows nothing of a call no longer proves that it was never made.
+    fn distrust_hosts(&mut self) {
+        let all = self.state.instances.iter();
+        let told = all.filter(|(_, instance)| instance.row.told_on().is_some());
+        let told: Vec<InstanceId> = told.map(|(id, _)| id).collect();
+        told.into_iter().for_each(|id| self.untie_call(id));
     }
 
     /// What was to be made may be there by now: then it is taken over, and not made twice.

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use anneal_provider::{CallContext, Failure, FailureClass, Values};
+use anneal_provider::{CallContext, Failure, FailureClass, PropertyPath, Values};
 
-use super::{Resource, There};
+use super::{ID, Resource, There};
 use crate::client::{CallError, Outcome};
 use crate::plan::differences;
 use crate::said::complaint;
@@ -40,7 +40,7 @@ impl Resource<'_> {
             }
             Outcome::Unknown | Outcome::Runs if ctx.host_bound => return Ok(None),
             Outcome::Unknown | Outcome::Runs => {
-                let why = "the host that it was to be made from is gone, and with it what has become of that";
+                let why = "the host or the cluster that was to make it is gone, and with it what has become of that";
                 return self.sought(wanted, why).await;
             }
         };
@@ -84,6 +84,29 @@ impl Resource<'_> {
         ended.map(drop).map_err(|error| self.unanswered(&error))
     }
 
+    /// The id of the object that a lost cluster has made for these properties. Nothing marks it as that cluster's, so it counts only if
+    /// it has their identity and contradicts none of them. Otherwise a create follows, which the cloud refuses if the name is taken.
+    pub(crate) async fn left_over(&self, wanted: &Values) -> Result<Option<String>, Failure> {
+        // A preview may not know all that is required.
+        let Ok(config) = self.config(wanted, &[]) else {
+            return Ok(None);
+        };
+        let Some(identity) = self.identity(&config).await? else {
+            return Ok(None);
+        };
+        let there = match self.find("", Some(identity)).await {
+            Ok(Some(there)) => there,
+            Err(failure) if failure.class != FailureClass::Permanent => return Err(failure),
+            // Many providers say by an error that there is nothing to import.
+            Ok(None) | Err(_) => return Ok(None),
+        };
+        let contradiction = self.contradiction(&there, wanted, config).await?;
+        Ok(match (contradiction, there.state.get(ID)) {
+            (None, Some(Value::String(id))) => Some(id.clone()),
+            _ => None,
+        })
+    }
+
     /// The object that a create was to make, by its identity. `why` nobody knows otherwise.
     async fn sought(&self, wanted: Option<&Values>, why: &str) -> Result<Option<There>, Failure> {
         let cannot_tell = |more: &str| {
@@ -104,20 +127,28 @@ impl Resource<'_> {
         let Some(there) = found else {
             return Ok(None);
         };
-        // Somebody else may have made it before. Of some attributes nobody can know how they were made, so what says nothing is no
-        // contradiction.
-        let planned = self.plan(Some(&there), config).await?;
-        let differences = differences(&self.schema.block, &there.state, &planned.state);
-        let mut differences = differences.iter().filter(|(path, found, _)| {
-            let is_declared = path.top().is_some_and(|name| wanted.contains_key(name));
-            is_declared && !found.is_null()
-        });
-        match differences.next() {
+        match self.contradiction(&there, wanted, config).await? {
             None => Ok(Some(there)),
-            Some((path, ..)) => cannot_tell(&format!(
+            Some(path) => cannot_tell(&format!(
                 "; something has its name, with another {path}: it may be somebody else's"
             )),
         }
+    }
+
+    /// A declared property that an object has otherwise. Of some attributes nobody can know how they were made, so what says nothing
+    /// is no contradiction.
+    async fn contradiction(
+        &self,
+        there: &There,
+        wanted: &Values,
+        config: Value,
+    ) -> Result<Option<PropertyPath>, Failure> {
+        let planned = self.plan(Some(there), config).await?;
+        let differences = differences(&self.schema.block, &there.state, &planned.state);
+        Ok(differences.into_iter().find_map(|(path, found, _)| {
+            let is_declared = path.top().is_some_and(|name| wanted.contains_key(name));
+            (is_declared && !found.is_null()).then_some(path)
+        }))
     }
 
     /// What names the object for good, if the provider says what that is, and all of it is declared.

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anneal_client::{Error, More, Read, RequestId, StackName, Submission};
+use anneal_client::{Error, More, Read, RequestId, StackName, Submission, v1};
 use tokio::time::sleep;
 
 use super::{
@@ -14,7 +14,7 @@ use super::{
     era::{Anew, as_found},
     evidence::Evidence,
     failure::Failure,
-    finish::lock,
+    finish::{Holds, lock},
     history::{Asked, Outcome},
     load::OBSERVE_MS,
     record::{Did, Recorded, now_ns, seen, values},
@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     cloud::{Behaviour, Object, now_us},
-    judge::{acted_unasked, forgotten, not_as_declared, stock},
+    judge::{acted_unasked, forgotten, is_by_provider, not_as_declared, stock},
 };
 
 /// The new cluster's first member answers within this.
@@ -82,7 +82,7 @@ impl Run {
         let late = Duration::from_millis(Behaviour::good().late_ms);
         let since = Duration::from_micros(now_us().saturating_sub(anew.at_us));
         sleep(late.saturating_sub(since)).await;
-        self.check_all().await;
+        self.check_all(Holds::AreResolved).await;
         self.judge_anew(&wishes, &anew).await?;
         self.delete_all().await?;
         self.members_agree().await;
@@ -91,6 +91,28 @@ impl Run {
         self.cloud.behave(&self.bad_days()).await?;
         self.begin_load()?;
         self.hold(GOES_ON).await;
+        Ok(())
+    }
+
+    /// Does as `stack explain` asks of a person: looks into the cloud, and says whether a provider has made the object.
+    pub(super) async fn resolve_holds(&mut self, stack: &v1::Stack) -> Result<(), Failure> {
+        if stack.counts.is_none_or(|counts| counts.on_hold == 0) {
+            return Ok(());
+        }
+        let name = StackName::within(&stack.namespace, &stack.name);
+        let all = self.client.list_resources(&name, Read::default(), true);
+        let all = all.all().await.map_err(|error| error.to_string())?;
+        let inventory = self.cloud.inventory().await?;
+        for held in all.iter().filter(|it| it.phase == "on_hold") {
+            let there = inventory.iter().find(|object| {
+                let place = (&object.body.stack, &object.body.name);
+                is_by_provider(&object.instance) && place == (&stack.name, &held.name)
+            });
+            let verdict = there.map_or("--absent".to_owned(), |it| format!("--present={}", it.id));
+            self.say(&format!("{name}/{} is on hold: {verdict}", held.name));
+            self.command_once(&["resource", "resolve", &stack.name, &held.name, &verdict])
+                .await?;
+        }
         Ok(())
     }
 

@@ -29,6 +29,15 @@ const SERVED_WITHIN: Duration = Duration::from_secs(60);
 /// Members that nothing is asked of any more are the same within this.
 const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(30);
 
+/// What becomes of resources that wait for a person.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Holds {
+    /// No host and no cluster was lost, so the product can find out by itself.
+    AreGuilty,
+    /// After a disaster, nobody may know what a provider's create has come to.
+    AreResolved,
+}
+
 pub(super) fn lock(story: &Mutex<Story>) -> MutexGuard<'_, Story> {
     story.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -38,7 +47,7 @@ impl Run {
     pub(super) async fn finish(&mut self, planned: &[Planned]) -> Result<Report, String> {
         self.say("faults off");
         self.whole().await;
-        let mut stacks = self.check_all().await;
+        let mut stacks = self.check_all(Holds::AreGuilty).await;
         let converged_ms = u64::try_from(self.faults_off.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.say("converged");
         self.gather().await?;
@@ -62,19 +71,19 @@ impl Run {
 
     /// Waits until all is converged, has everything looked at, and waits again: what was changed by hand a moment ago may not have been
     /// noticed yet.
-    pub(super) async fn check_all(&mut self) -> Vec<v1::Stack> {
-        for stack in self.converge().await {
+    pub(super) async fn check_all(&mut self, holds: Holds) -> Vec<v1::Stack> {
+        for stack in self.converge(holds).await {
             let name = StackName::within(&stack.namespace, &stack.name);
             let checked = self.client.check(&RequestId::fresh(), &name).await;
             if let Err(error) = checked {
                 self.guilty(&format!("{name} can't be checked: {error}"));
             }
         }
-        self.converge().await
+        self.converge(holds).await
     }
 
     /// Resumes what is paused, retries what has failed, and waits until all is converged or gone.
-    async fn converge(&mut self) -> Vec<v1::Stack> {
+    async fn converge(&mut self, holds: Holds) -> Vec<v1::Stack> {
         let began = Instant::now();
         loop {
             let listed = self.client.list_stacks(None, false).all().await;
@@ -89,6 +98,10 @@ impl Run {
                     }
                     for stack in &open {
                         self.push_on(stack).await;
+                        if holds == Holds::AreResolved {
+                            // If it does not work now, it is tried again with the next look.
+                            let _ = self.resolve_holds(stack).await;
+                        }
                     }
                     if began.elapsed() < CONVERGED_WITHIN {
                         String::new()

@@ -49,6 +49,9 @@ pub struct Body {
     /// The values that these had when it was made.
     #[serde(default)]
     pub saw: Vec<u64>,
+    /// Where it is, if its owner cares.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub place: Option<String>,
 }
 
 /// What a call did to the objects.

@@ -96,6 +96,7 @@ mod tests {
                 value,
                 refs: refs.iter().map(|(id, _)| (*id).to_owned()).collect(),
                 saw: refs.iter().map(|(_, saw)| *saw).collect(),
+                place: None,
             },
         }
     }

@@ -150,6 +150,7 @@ fn body(object: &Value) -> Json {
         "value": number(object, "value").unwrap_or_default(),
         "refs": texts(object, "refs"),
         "saw": numbers(object, "saw"),
+        "place": text(object, "place"),
     })
 }
 
@@ -160,16 +161,24 @@ fn updated(object: &Value, there: &Json) -> Value {
     for name in ["id", "name"] {
         set(&mut object, name, word(name));
     }
-    if there["stack"]
-        .as_str()
-        .is_some_and(|stack| !stack.is_empty())
-    {
-        set(&mut object, "stack", word("stack"));
+    for name in ["stack", "place"] {
+        if there[name].as_str().is_some_and(|said| !said.is_empty()) {
+            set(&mut object, name, word(name));
+        }
     }
     let value = there["value"].as_u64().unwrap_or_default();
     // One that was given none has none.
     if value != 0 || number(&object, "value").is_some() {
         set(&mut object, "value", whole(value));
+    }
+    for name in ["refs", "saw"] {
+        let has_some = there[name].as_array().is_some_and(|all| !all.is_empty());
+        let is_said = object.get(name).is_some_and(|it| !it.is_null());
+        if (has_some || is_said)
+            && let Ok(all) = Value::from_json(&there[name])
+        {
+            set(&mut object, name, all);
+        }
     }
     object
 }

@@ -286,7 +286,11 @@ impl Provider {
 
     /// The id of what has a name; of what nobody has if there is none.
     async fn id_of(&self, identity: &ResourceIdentityData) -> Read<String> {
-        let of = Type::Object([("name".to_owned(), Type::String)].into());
+        let of = Type::Object(
+            ["name", "stack"]
+                .map(|name| (name.to_owned(), Type::String))
+                .into(),
+        );
         let identity = received(identity.identity_data.as_ref(), &of)?;
         let found = self.cloud().await.find(&identity).await;
         let found = found.map_err(|error| problem(error, None))?;

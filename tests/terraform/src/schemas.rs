@@ -208,17 +208,17 @@ pub(crate) fn schemas(protocol: u32, more_types: usize) -> ProviderSchema {
     }
 }
 
-/// A thing is known by its name.
+/// A thing is known by its name, within its stack if it has one.
 pub(crate) fn identity_schemas() -> IdentitySchemasResponse {
-    let name = IdentityAttribute {
-        name: "name".to_owned(),
+    let attribute = |name: &str, is_required| IdentityAttribute {
+        name: name.to_owned(),
         r#type: Type::String.to_json().to_string().into(),
-        required_for_import: true,
-        optional_for_import: false,
+        required_for_import: is_required,
+        optional_for_import: !is_required,
     };
     let schema = IdentitySchema {
         version: 0,
-        identity_attributes: vec![name],
+        identity_attributes: vec![attribute("name", true), attribute("stack", false)],
     };
     IdentitySchemasResponse {
         identity_schemas: [(THING.to_owned(), schema)].into(),

@@ -61,7 +61,7 @@ impl Run {
     }
 
     /// Runs a command once, whatever becomes of it. The load goes on meanwhile.
-    pub(super) async fn command_once(&self, words: &[&str]) -> Result<Answer, Failure> {
+    pub(in crate::chaos) async fn command_once(&self, words: &[&str]) -> Result<Answer, Failure> {
         let anneal = self.cluster.anneal();
         let words: Vec<String> = words.iter().map(|&word| word.to_owned()).collect();
         let ended = tokio::task::spawn_blocking(move || {

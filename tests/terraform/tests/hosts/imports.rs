@@ -63,3 +63,36 @@ fn an_object_of_one_stack_is_not_imported_by_another() {
     stage.converges("second");
     assert_eq!(stage.made(), made);
 }
+
+#[test]
+fn what_a_lost_cluster_has_made_is_adopted_by_its_identity_if_it_is_as_declared() {
+    let stage = Stage::new(1, &[]);
+    let declare = |value: u64| {
+        let things = format!(
+            "  same: {{ type: rehearsal_thing, properties: {{ name: same, value: 1 }} }}\n  other: {{ type: rehearsal_thing, properties: {{ name: other, value: {value} }} }}\n"
+        );
+        stage.declare("stack", &things);
+    };
+    let anneal = stage.anneal();
+    let ids = || {
+        ["same", "other"].map(|name| {
+            let shown = anneal.json(&["resource", "show", "stack", name]);
+            shown.expect("a resource")["physical_id"].clone()
+        })
+    };
+    declare(1);
+    anneal.ok(&["up", "stack.yaml"]);
+    let [same, other] = ids();
+    anneal.ok(&["stack", "abandon", "stack"]);
+
+    declare(2);
+    let preview = anneal
+        .run(&["up", "stack.yaml", "--adopt", "--preview"])
+        .out;
+    assert!(preview.contains(same.as_str().expect("an id")), "{preview}");
+    anneal.ok(&["up", "stack.yaml", "--adopt"]);
+    let now = ids();
+    assert_eq!(now[0], same);
+    assert_ne!(now[1], other, "it may be somebody else's");
+    assert_eq!((stage.made().len(), stage.deleted().len()), (3, 0));
+}
