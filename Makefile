@@ -36,7 +36,7 @@ first-build = @[ -d "$(CARGO_TARGET_DIR)/$(1)/deps" ] || \
 DEMO = $(if $(wildcard $(CARGO_TARGET_DIR)/release/anneal),release,demo)
 DEMO_FEATURES = $(if $(filter demo,$(DEMO)),--no-default-features)
 
-.PHONY: help setup build install test test-openstack verify fix demo demo-aws demo-openstack cluster bench bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-heat bench-flows bench-calls bench-beside bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants sim soak storm record-release deb tarball container package-test clean
+.PHONY: help setup build install test test-openstack verify fix demo demo-aws demo-openstack cluster bench bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants sim soak storm record-release deb tarball container package-test clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -131,7 +131,8 @@ bench-restart: ## a member restarted, the leader killed, an engine killed, with 
 bench-secure: ## what certificates and encryption cost with N=100000 resources
 bench-idle: ## what N=100000 settled resources cost
 bench-profile: ## where the CPU time goes while N=100000 resources are made, by stage; needs perf
-bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile: bench-%: setup
+bench-browser: ## how soon the page of a stack of N=100000 is there, and how smoothly it moves; needs chromium-driver
+bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser: bench-%: setup
 	@$(CARGO) build --release --locked -p anneal --bin anneal
 	@$(CARGO) run --release --locked -p anneal-tests --bin bench -- $* --resources $(N)
 

@@ -7,7 +7,7 @@ import { el, put } from "./dom.js";
 import { repeat } from "./live.js";
 import { perform, refusal } from "./notice.js";
 import { sign } from "./phases.js";
-import { begin, rates } from "./rates.js";
+import { rates } from "./rates.js";
 import { may } from "./session.js";
 import { count, number, plain, time } from "./words.js";
 
@@ -15,6 +15,7 @@ import { count, number, plain, time } from "./words.js";
 /** @typedef {import("./types.js").Member} Member */
 /** @typedef {import("./types.js").Engine} Engine */
 /** @typedef {import("./types.js").Alarm} Alarm */
+/** @typedef {import("./rates.js").Activity} Activity */
 
 const PAUSE_MS = 2000;
 /** Entries that a member may be behind while it works as it should. */
@@ -27,15 +28,15 @@ export function clusterPage(signal) {
   const work = el("section", { class: "panel", "aria-labelledby": "work" });
   const asked = audit(signal);
   const element = el("div", { class: "page" }, head, now, work, asked.element);
-  begin();
 
   repeat(signal, async () => {
-    const [status, { members }, { engines }] =
-      /** @type {[ClusterStatus, {members: Member[]}, {engines: Engine[]}]} */ (
+    const [status, { members }, { engines }, activity] =
+      /** @type {[ClusterStatus, {members: Member[]}, {engines: Engine[]}, Activity]} */ (
         await Promise.all([
           call("Cluster/Status", {}, signal),
           call("Cluster/Members", {}, signal),
           call("Cluster/Engines", {}, signal),
+          call("Cluster/Activity", {}, signal),
         ])
       );
     put(
@@ -44,7 +45,7 @@ export function clusterPage(signal) {
       alarms(status.alarms),
       el("div", { class: "beside" }, memberTable(status, members), engineTable(engines)),
     );
-    put(work, el("h2", { id: "work" }, "Work"), ...rates());
+    put(work, el("h2", { id: "work" }, "Work"), ...rates(activity));
     await asked.refresh(status.last_log_index);
     return PAUSE_MS;
   }).catch((error) => put(now, refusal(error)));

@@ -2,6 +2,7 @@
 
 import { call } from "./api.js";
 import { el, put } from "./dom.js";
+import { repeat } from "./live.js";
 import { refusal } from "./notice.js";
 import { badge, PHASES } from "./phases.js";
 import { remember, toResource } from "./route.js";
@@ -9,20 +10,17 @@ import { rows } from "./rows.js";
 import { name, number, plain } from "./words.js";
 
 /** @typedef {import("./types.js").Resource} Resource */
-/** @typedef {import("./types.js").Stack} Stack */
 
-const PAGE = 1000;
-/** Read on until so many are found; the list goes on when somebody comes to its end. */
-const WANTED = 300;
-/** A stack that is no larger is read again whenever it changes. */
-const SMALL = 1000;
-const PAUSE_MS = 1000;
+/** So many are read at first, and as many more whenever somebody comes to the end of the list. */
+const PAGE = 300;
+/** Between two readings while the stack changes: at least this, and so many times what the last one took. */
+const [PAUSE_MS, SHARE] = [1000, 5];
 
 /**
  * @param {import("./stack.js").Context} context
  * @returns {import("./stack.js").StackView}
  */
-export function resourcesView({ ref, stack, signal }) {
+export function resourcesView({ ref, signal }) {
   const words = new URLSearchParams(location.search);
   const asked = {
     q: words.get("q") ?? "",
@@ -32,12 +30,10 @@ export function resourcesView({ ref, stack, signal }) {
   };
   /** @type {Resource[]} */
   let found = [];
-  let read = 0;
   let page_token = "";
-  let isWhole = false;
   let reading = new AbortController();
-  let counts = "";
-  let readAt = 0;
+  let isReading = false;
+  let hasChanged = false;
 
   const list = rows(
     { label: "Resources", key: (it) => it.name, row, height: () => (narrow.matches ? 84 : 44) },
@@ -47,7 +43,7 @@ export function resourcesView({ ref, stack, signal }) {
   /** @type {HTMLInputElement} */
   const search = el("input", {
     type: "search",
-    "aria-label": "Name, or its beginning",
+    "aria-label": "Name, or a part of it",
     placeholder: "Search by name",
     spellcheck: "false",
     input: () => ask({ q: search.value }),
@@ -92,16 +88,10 @@ export function resourcesView({ ref, stack, signal }) {
     ];
   }
 
-  /** @param {Resource} it */
-  const fits = (it) =>
-    (!asked.phase || it.phase === asked.phase) &&
-    (!asked.q || it.name.toLowerCase().includes(asked.q.toLowerCase())) &&
-    (!asked.in || placeOf(it.name) === asked.in);
-
-  async function again() {
+  function again() {
     reading.abort();
-    reading = new AbortController();
-    [read, page_token, isWhole, readAt] = [0, "", false, Date.now()];
+    const mine = (reading = new AbortController()).signal;
+    [found, page_token, isReading, hasChanged] = [[], "", false, true];
     put(
       type,
       asked.type || asked.in
@@ -112,89 +102,66 @@ export function resourcesView({ ref, stack, signal }) {
           )
         : null,
     );
-    await more([], WANTED, reading.signal);
+    repeat(mine, async () => {
+      const began = Date.now();
+      if (hasChanged && !isReading) {
+        hasChanged = false;
+        await read([], "", Math.max(PAGE, found.length), mine);
+      }
+      return Math.max(PAUSE_MS, SHARE * (Date.now() - began));
+    }).catch((error) => put(state, refusal(error)));
   }
 
   /**
    * @param {Resource[]} before
+   * @param {string} token where those end
    * @param {number} wanted
    * @param {AbortSignal} mine
    */
-  async function more(before, wanted, mine) {
+  async function read(before, token, wanted, mine) {
     const next = [...before];
+    isReading = true;
     try {
       do {
         const request = {
           stack: ref,
           brief: true,
-          page_size: PAGE,
-          page_token,
+          page_size: wanted - next.length,
+          page_token: token,
           types: asked.type ? [asked.type] : [],
+          phases: asked.phase ? [asked.phase] : [],
+          name_contains: asked.q.trim(),
+          place: asked.in,
         };
         const page = await call("Resources/List", request, mine);
-        read += page.resources.length;
-        next.push(...page.resources.filter(fits));
-        page_token = page.next_page_token;
-        isWhole = !page_token;
-        if (next.length > found.length || isWhole) show(next);
-        say();
-      } while (page_token && next.length < wanted);
-      show(next);
+        next.push(...page.resources);
+        token = page.next_page_token;
+      } while (token && next.length < wanted);
     } catch (error) {
-      if (!mine.aborted && !signal.aborted) put(state, refusal(error));
+      hasChanged = true;
+      throw error;
+    } finally {
+      if (!mine.aborted) isReading = false;
     }
-  }
-
-  /** @param {Resource[]} next */
-  function show(next) {
-    found = next;
+    if (mine.aborted) return;
+    [found, page_token] = [next, token];
     list.set(found);
-    say();
-  }
-
-  function say() {
-    const all = stack()?.counts.total ?? read;
-    const rest = isWhole
-      ? ""
-      : ` of the first ${number(read)}${asked.type ? "" : ` (the stack has ${number(all)})`}`;
-    put(
-      state,
-      found.length === 0 && isWhole ? "No resource is like this." : `${number(found.length)} found${rest}`,
-    );
+    const said = token ? `The first ${number(found.length)}` : `${number(found.length)} found`;
+    put(state, found.length === 0 ? "No resource is like this." : said);
   }
 
   addEventListener(
     "scroll",
     () => {
       const isNear = list.element.getBoundingClientRect().bottom < innerHeight + 1000;
-      if (isWhole || !isNear || isReading) return;
-      isReading = true;
-      more(found, found.length + WANTED, reading.signal).finally(() => (isReading = false));
+      if (!page_token || !isNear || isReading) return;
+      // After a failure all is read again, which tells what is wrong.
+      read(found, page_token, found.length + PAGE, reading.signal).catch(() => {});
     },
     { passive: true, signal },
   );
-  let isReading = false;
   signal.addEventListener("abort", () => reading.abort(), { once: true });
   again();
-  return {
-    element,
-    changed(/** @type {Stack} */ now) {
-      const newest = JSON.stringify(now.counts);
-      if (newest === counts || now.counts.total > SMALL) return;
-      counts = newest;
-      const wait = readAt + PAUSE_MS - Date.now();
-      if (wait <= 0) again();
-      else setTimeout(() => signal.aborted || again(), wait);
-      readAt = Date.now() + Math.max(0, wait);
-    },
-  };
-}
-
-/**
- * The place of a resource in its template, as folded nodes have it: members of a group are all in one.
- * @param {string} resource
- */
-function placeOf(resource) {
-  const parts = resource.split("/").slice(0, -1);
-  return parts.map((part) => (/^\d*$/.test(part) ? "*" : part)).join("/");
+  const changed = () => void (hasChanged = true);
+  return { element, changed, happened: changed };
 }

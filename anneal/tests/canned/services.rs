@@ -652,6 +652,10 @@ impl Cluster for Canned {
         verb(request.into_inner())
     }
 
+    async fn activity(&self, _request: Request<v1::MembersRequest>) -> Answer<v1::ActivityReply> {
+        Err(Status::unimplemented("only pages ask this"))
+    }
+
     async fn engines(&self, _request: Request<v1::MembersRequest>) -> Answer<v1::EnginesReply> {
         Ok(Response::new(v1::EnginesReply {
             engines: vec![v1::Engine {

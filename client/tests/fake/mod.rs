@@ -180,6 +180,9 @@ impl cluster_server::Cluster for Fake {
     async fn resume(&self, _: Request<v1::ClusterVerbRequest>) -> Answer<v1::ChangeReply> {
         not_played()
     }
+    async fn activity(&self, _: Request<v1::MembersRequest>) -> Answer<v1::ActivityReply> {
+        not_played()
+    }
     async fn engines(&self, _: Request<v1::MembersRequest>) -> Answer<v1::EnginesReply> {
         not_played()
     }

@@ -94,6 +94,7 @@ pub const CALLS: &[(&str, &[(&str, Needs)])] = &[
         &[
             ("Members", Somewhere(Viewer)),
             ("Status", Somewhere(Viewer)),
+            ("Activity", Somewhere(Viewer)),
             ("Engines", Somewhere(Viewer)),
             ("Providers", Somewhere(Viewer)),
             ("Promote", Everywhere(Admin)),

@@ -121,7 +121,7 @@ impl Port {
         let wants_pages = browser::wants_pages(&request);
         let path = request.uri().path();
         let is_open = web::OPEN.contains(&path);
-        let is_measured = [web::METRICS, web::METRICS_OF_PAGES].contains(&path);
+        let is_measured = path == web::METRICS;
         let refuse = |refused: axum::response::Response| -> Answer {
             Box::pin(ready(Ok(refused.map(|body| Counted::new(body, None)))))
         };

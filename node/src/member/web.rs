@@ -14,20 +14,14 @@ use crate::seen::scrape;
 pub(super) const OPEN: [&str; 2] = ["/livez", "/readyz"];
 /// For whoever may look at the cluster.
 pub(super) const METRICS: &str = "/metrics";
-/// The same for pages, which show their session only there.
-pub(super) const METRICS_OF_PAGES: &str = "/ui/metrics";
 
 pub(super) fn router(context: &Context) -> Router {
     let ready = context.clone();
-    let measured = || {
-        let context = context.clone();
-        get(async move || metrics(&context))
-    };
+    let measured = context.clone();
     Router::new()
         .route(OPEN[0], get(async || "ok\n"))
         .route(OPEN[1], get(async move || readiness(&ready)))
-        .route(METRICS, measured())
-        .route(METRICS_OF_PAGES, measured())
+        .route(METRICS, get(async move || metrics(&measured)))
 }
 
 /// As the health service of gRPC has it, with the reason.

@@ -1,37 +1,24 @@
 //! What is one node: each resource as long as they fit a screen, else all of one type in one place of the template. Pure.
 
-use std::collections::{HashMap, HashSet};
-
-use anneal_statemachine::{
-    id::{ResourceId, Text},
-    view::{Counts, Phase},
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    ops::Range,
 };
+
+use anneal_statemachine::id::{ResourceId, Text};
 
 /// So many nodes a person can take in.
 const NODES: usize = 120;
-/// More resources than this are never named one by one while they only wait: nobody reads so many, and each costs memory.
-const WAITING_NAMED: usize = 50;
-/// What is the matter with the others is told by the counts of their nodes.
-const NAMED: usize = 2_000;
-
-/// A resource as it is read.
-pub(super) struct Member<'s> {
-    pub(super) id: ResourceId,
-    pub(super) name: &'s Text,
-    pub(super) type_name: &'s Text,
-    pub(super) phase: Phase,
-}
 
 /// Takes in the resources of a stack.
 pub(super) struct Folds {
     /// Each resource is a node.
     is_plain: bool,
-    nodes: Vec<Node>,
+    graph: Graph,
     /// By type, and by the place in the template.
-    known: HashMap<Text, HashMap<String, u32>>,
-    members: HashMap<ResourceId, u32>,
-    notable: Vec<(Phase, Text, u32)>,
-    waiting: usize,
+    known: BTreeMap<Text, BTreeMap<String, u32>>,
+    /// Of the resource at hand: one buffer for all of them.
+    place: String,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -41,94 +28,72 @@ pub(super) struct Node {
     /// Empty: of several.
     pub(super) type_name: Text,
     pub(super) folded: bool,
-    pub(super) counts: Counts,
+    resources: u64,
 }
 
 /// Nodes, and which requires which, by their places in the list.
+#[derive(Default)]
 pub(super) struct Graph {
     pub(super) nodes: Vec<Node>,
-    pub(super) edges: Vec<(u32, u32)>,
-    /// What is not settled, with its node.
-    pub(super) notable: Vec<(Phase, Text, u32)>,
-    members: HashMap<ResourceId, u32>,
-    seen: HashSet<(u32, u32)>,
+    pub(super) edges: BTreeSet<(u32, u32)>,
+    /// Each resource with its node, in the order of ids.
+    pub(super) members: Vec<(ResourceId, u32)>,
 }
 
 impl Folds {
     pub(super) fn new(total: usize) -> Self {
         Self {
             is_plain: total <= NODES,
-            nodes: Vec::new(),
-            known: HashMap::new(),
-            members: HashMap::with_capacity(total),
-            notable: Vec::new(),
-            waiting: 0,
+            graph: Graph {
+                members: Vec::with_capacity(total),
+                ..Graph::default()
+            },
+            known: BTreeMap::new(),
+            place: String::new(),
         }
     }
 
-    pub(super) fn take(&mut self, member: Member<'_>) {
+    pub(super) fn take(&mut self, id: ResourceId, name: &str, type_name: &Text) {
         let at = match self.is_plain {
-            true => self.add(member.name.to_string(), member.type_name, false),
-            false => self.node_of(member.name, member.type_name),
+            true => self.graph.add(name, type_name, false),
+            false => self.node_of(name, type_name),
         };
-        self.members.insert(member.id, at);
-        if let Some(node) = self.nodes.get_mut(at as usize) {
-            *node.counts.of_mut(member.phase) += 1;
+        self.graph.members.push((id, at));
+        if let Some(node) = self.graph.nodes.get_mut(at as usize) {
+            node.resources += 1;
         }
-        let waits = matches!(member.phase, Phase::Waiting | Phase::Ready);
-        self.waiting += usize::from(waits);
-        let is_named = match member.phase {
-            Phase::Settled => false,
-            _ if waits => self.waiting <= WAITING_NAMED,
-            _ => self.notable.len() < NAMED,
-        };
-        if is_named {
-            self.notable.push((member.phase, member.name.clone(), at));
-        }
-    }
-
-    fn add(&mut self, name: String, type_name: &Text, folded: bool) -> u32 {
-        self.nodes.push(Node {
-            name,
-            type_name: type_name.clone(),
-            folded,
-            counts: Counts::default(),
-        });
-        u32::try_from(self.nodes.len() - 1).unwrap_or(u32::MAX)
     }
 
     fn node_of(&mut self, name: &str, type_name: &Text) -> u32 {
-        let place = place(name);
-        if let Some(at) = self
-            .known
-            .get(type_name)
-            .and_then(|places| places.get(&*place))
-        {
+        self.place.clear();
+        for part in place_of(name) {
+            if !self.place.is_empty() {
+                self.place.push('/');
+            }
+            self.place.push_str(part);
+        }
+        let places = self.known.get(type_name);
+        if let Some(at) = places.and_then(|places| places.get(&self.place)) {
             return *at;
         }
-        let at = self.add(place.to_string(), type_name, true);
+        let at = self.graph.add(&self.place, type_name, true);
         let places = self.known.entry(type_name.clone()).or_default();
-        places.insert(place.into_owned(), at);
+        places.insert(self.place.clone(), at);
         at
     }
 
     /// The nodes. If there are still too many, those of one type are one, and at last all that are left.
     pub(super) fn fold(self) -> Graph {
-        let mut graph = Graph {
-            nodes: self.nodes,
-            edges: Vec::new(),
-            notable: self.notable,
-            members: self.members,
-            seen: HashSet::new(),
-        };
+        let mut graph = self.graph;
+        graph.members.sort_unstable_by_key(|(id, _)| *id);
         if graph.nodes.len() > NODES {
             graph.merge(|node| node.type_name.to_string());
         }
         if graph.nodes.len() > NODES {
-            let mut sizes: Vec<u64> = graph.nodes.iter().map(|it| it.counts.total()).collect();
+            let mut sizes: Vec<u64> = graph.nodes.iter().map(|it| it.resources).collect();
             sizes.sort_unstable_by(|one, other| other.cmp(one));
             let least = sizes.get(NODES - 1).copied().unwrap_or_default();
-            graph.merge(|node| match node.counts.total() > least {
+            graph.merge(|node| match node.resources > least {
                 true => node.type_name.to_string(),
                 false => String::new(),
             });
@@ -137,135 +102,117 @@ impl Folds {
     }
 }
 
-/// Where in the template a resource is declared: the members of a group are all in one place.
-fn place(name: &str) -> std::borrow::Cow<'_, str> {
-    let Some((parent, _)) = name.rsplit_once('/') else {
-        return "".into();
-    };
+/// The parts of the path where a resource is declared in the template: the members of a group are all in one place, `*`.
+pub(crate) fn place_of(name: &str) -> impl Iterator<Item = &str> {
     let is_number = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
-    let parts = parent
-        .split('/')
-        .map(|part| if is_number(part) { "*" } else { part });
-    parts.collect::<Vec<_>>().join("/").into()
+    let mut parts = name.split('/');
+    parts.next_back();
+    parts.map(move |part| if is_number(part) { "*" } else { part })
 }
 
 impl Graph {
+    fn add(&mut self, name: &str, type_name: &Text, folded: bool) -> u32 {
+        self.nodes.push(Node {
+            name: name.to_owned(),
+            type_name: type_name.clone(),
+            folded,
+            resources: 0,
+        });
+        u32::try_from(self.nodes.len() - 1).unwrap_or(u32::MAX)
+    }
+
     /// Makes one node of all that are alike.
     fn merge(&mut self, alike: impl Fn(&Node) -> String) {
         let mut known: HashMap<String, u32> = HashMap::new();
-        let mut nodes: Vec<Node> = Vec::new();
         let mut moved = Vec::with_capacity(self.nodes.len());
         for node in std::mem::take(&mut self.nodes) {
-            let key = alike(&node);
-            let next = u32::try_from(nodes.len()).unwrap_or(u32::MAX);
-            let at = *known.entry(key.clone()).or_insert(next);
+            let at = *known
+                .entry(alike(&node))
+                .or_insert_with_key(|key| self.add("", &key.as_str().into(), true));
             moved.push(at);
-            match nodes.get_mut(at as usize) {
-                Some(into) => {
-                    for (phase, count) in node.counts.by_phase() {
-                        *into.counts.of_mut(phase) += count;
-                    }
-                }
-                None => nodes.push(Node {
-                    name: String::new(),
-                    type_name: key.into(),
-                    folded: true,
-                    ..node
-                }),
+            if let Some(into) = self.nodes.get_mut(at as usize) {
+                into.resources += node.resources;
             }
         }
-        self.nodes = nodes;
-        let moved = |at: &mut u32| *at = moved.get(*at as usize).copied().unwrap_or_default();
-        self.members.values_mut().for_each(moved);
-        self.notable.iter_mut().for_each(|(.., at)| moved(at));
+        for (_, at) in &mut self.members {
+            *at = moved.get(*at as usize).copied().unwrap_or_default();
+        }
     }
 
-    /// That one resource requires these others.
-    pub(super) fn require(&mut self, id: ResourceId, required: &[ResourceId]) {
-        let Some(from) = self.members.get(&id).copied() else {
-            return;
-        };
-        for to in required {
-            let Some(to) = self.members.get(to).copied() else {
-                continue;
-            };
-            if from != to && self.seen.insert((from, to)) {
-                self.edges.push((from, to));
-            }
+    /// Adds the edges of these members, as far as there are so many.
+    pub(super) fn connect<'s>(
+        &mut self,
+        members: Range<usize>,
+        requires: impl Fn(ResourceId) -> &'s [ResourceId],
+    ) {
+        for (id, from) in self.members.iter().take(members.end).skip(members.start) {
+            let required = requires(*id).iter();
+            let others = required.filter_map(|id| node_among(&self.members, *id));
+            self.edges
+                .extend(others.filter(|to| to != from).map(|to| (*from, to)));
         }
     }
+}
+
+fn node_among(members: &[(ResourceId, u32)], id: ResourceId) -> Option<u32> {
+    // Ids that one change gave out follow each other, which mostly spares the search.
+    let guess = usize::try_from(id.0.checked_sub(members.first()?.0.0)?).ok()?;
+    let at = match members.get(guess) {
+        Some((there, _)) if *there == id => guess,
+        _ => members.binary_search_by_key(&id, |(id, _)| *id).ok()?,
+    };
+    members.get(at).map(|(_, node)| *node)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn folded(resources: &[(&str, &str, Phase)]) -> Graph {
+    /// Resources by name and type, with ids from 1 on.
+    fn folded(resources: &[(String, String)]) -> Graph {
         let mut folds = Folds::new(resources.len());
-        for (id, (name, type_name, phase)) in (1..).zip(resources) {
-            folds.take(Member {
-                id: ResourceId(id),
-                name: &(*name).into(),
-                type_name: &(*type_name).into(),
-                phase: *phase,
-            });
+        for (id, (name, type_name)) in (1..).zip(resources) {
+            folds.take(ResourceId(id), name, &type_name.as_str().into());
         }
         folds.fold()
     }
 
     #[test]
-    fn a_small_stack_is_shown_as_it_is() {
-        let mut graph = folded(&[
-            ("net", "Net", Phase::Settled),
-            ("web", "Server", Phase::Failed),
-        ]);
-        graph.require(ResourceId(2), &[ResourceId(1), ResourceId(1)]);
-        assert_eq!(graph.edges, [(1, 0)]);
+    fn a_small_stack_is_shown_as_it_is_whatever_its_ids() {
+        let mut folds = Folds::new(3);
+        for (id, name) in [(90, "dns"), (7, "net"), (9, "web")] {
+            folds.take(ResourceId(id), name, &"Type".into());
+        }
+        let mut graph = folds.fold();
+        graph.connect(0..10, |id| match id.0 {
+            90 => &[ResourceId(9), ResourceId(8), ResourceId(1)],
+            9 => &[ResourceId(7), ResourceId(7)],
+            _ => &[],
+        });
+        assert_eq!(graph.edges, [(0, 2), (2, 1)].into());
         let names: Vec<&str> = graph.nodes.iter().map(|node| &*node.name).collect();
-        assert_eq!(names, ["net", "web"]);
-        assert_eq!(graph.notable, [(Phase::Failed, "web".into(), 1)]);
+        assert_eq!(names, ["dns", "net", "web"]);
     }
 
     #[test]
-    fn the_members_of_a_group_are_one_node_and_what_has_failed_is_named() {
-        let names: Vec<String> = (0..500)
-            .flat_map(|it| [format!("web/{it}/port"), format!("web/{it}/server")])
-            .collect();
-        let resources: Vec<(&str, &str, Phase)> = names
-            .iter()
-            .map(|name| match name.ends_with("port") {
-                true => (&**name, "Port", Phase::Settled),
-                false if name == "web/7/server" => (&**name, "Server", Phase::Failed),
-                false => (&**name, "Server", Phase::Waiting),
-            })
-            .collect();
-        let mut graph = folded(&resources);
-        for port in (1..1000).step_by(2) {
-            graph.require(ResourceId(port + 1), &[ResourceId(port)]);
-        }
+    fn the_members_of_a_group_are_one_node() {
+        let member = |it| ["Port", "Server"].map(|of| (format!("web/{it}/{of}"), of.to_owned()));
+        let mut graph = folded(&(0..500).flat_map(member).collect::<Vec<_>>());
+        graph.connect(0..1000, |_| &[ResourceId(1)]);
         let nodes = graph.nodes.iter();
         let nodes: Vec<(&str, &str, u64)> = nodes
-            .map(|node| (&*node.name, &*node.type_name, node.counts.total()))
+            .map(|node| (&*node.name, &*node.type_name, node.resources))
             .collect();
         assert_eq!(nodes, [("web/*", "Port", 500), ("web/*", "Server", 500)]);
-        assert_eq!(graph.edges, [(1, 0)]);
-        let failed = graph.notable.iter().filter(|it| it.0 == Phase::Failed);
-        let failed: Vec<&Text> = failed.map(|(_, name, _)| name).collect();
-        assert_eq!(failed, [&Text::from("web/7/server")]);
-        assert!(graph.notable.len() <= WAITING_NAMED + 1);
+        assert_eq!(graph.edges, [(1, 0)].into());
     }
 
     #[test]
     fn however_many_types_and_places_there_are_they_fit() {
-        let names: Vec<(String, String)> = (0..1000)
-            .map(|it| (format!("part{it}/a"), format!("Type{}", it % 400)))
-            .collect();
-        let resources = names
-            .iter()
-            .map(|(name, type_name)| (&**name, &**type_name, Phase::Settled));
+        let resources = (0..1000).map(|it| (format!("part{it}/a"), format!("Type{}", it % 400)));
         let graph = folded(&resources.collect::<Vec<_>>());
         assert!(graph.nodes.len() <= NODES, "{}", graph.nodes.len());
-        let total: u64 = graph.nodes.iter().map(|node| node.counts.total()).sum();
+        let total: u64 = graph.nodes.iter().map(|node| node.resources).sum();
         assert_eq!(total, 1000);
     }
 }

@@ -58,7 +58,7 @@ pub use upkeep::LogLimits;
 use self::{fatal::Fatal, machine::Shared, types::TypeConfig};
 use crate::{
     network::{Addressee, Channels},
-    seen::alarms::Alarms,
+    seen::{activity::Activity, alarms::Alarms},
     storage::{
         checkpoint::{Checkpoints, Staging},
         log::LogStore,
@@ -94,6 +94,7 @@ struct Inner {
     fatal: Fatal,
     /// What this member has noticed, and somebody should see to.
     alarms: Alarms,
+    activity: Activity,
     /// See [`Replica::host_seals`].
     host_seals: OnceLock<Seals>,
     /// One moment by the clock that Raft's metrics tell, and by ours (never later).
@@ -199,6 +200,11 @@ impl Replica {
     /// What this member has noticed, and somebody should see to.
     pub fn alarms(&self) -> &Alarms {
         &self.inner.alarms
+    }
+
+    /// The actions that have ended lately.
+    pub(crate) fn activity(&self) -> &Activity {
+        &self.inner.activity
     }
 
     /// What is known of the members.

@@ -31,7 +31,7 @@ use super::{
 };
 use crate::{
     network::{Addressee, Channels, PeerNetwork},
-    seen::alarms::Alarms,
+    seen::{activity::Activity, alarms::Alarms},
     storage::{
         checkpoint::{Checkpoints, Staging},
         directory::DataDirectory,
@@ -239,6 +239,7 @@ impl Replica {
                 stopping: AtomicBool::new(false),
                 fatal: Fatal::new(),
                 alarms: Alarms::default(),
+                activity: Activity::new(crate::access::caller::now_ms()),
                 host_seals: OnceLock::new(),
                 anchor: (anchor.1, anchor.0),
             }),

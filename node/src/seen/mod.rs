@@ -2,9 +2,10 @@
 //!
 //! Knows nothing of who looks.
 
+pub(crate) mod activity;
 pub mod alarms;
 pub(crate) mod measures;
-mod queue;
+pub(crate) mod queue;
 pub(crate) mod scrape;
 pub(crate) mod totals;
 pub mod traces;

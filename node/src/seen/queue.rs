@@ -17,7 +17,7 @@ use crate::replica::Replica;
 static NEXT: Mutex<BTreeMap<StackId, (Work, Instant)>> = Mutex::new(BTreeMap::new());
 
 /// For how long the same work has been next, in the stack where that is longest. Seen only when somebody asks.
-pub(super) fn age(replica: &Replica) -> Duration {
+pub(crate) fn age(replica: &Replica) -> Duration {
     let now_ms = replica.state_ms_now();
     let found = replica.read(|state| next(state, now_ms));
     let mut known = NEXT.lock().unwrap_or_else(PoisonError::into_inner);

@@ -14,6 +14,7 @@ use rustix::fs::statvfs;
 
 use super::measures::MEASURES;
 use crate::{
+    access::caller::now_ms,
     lease::clock::Moment,
     member::{Context, is_of_another_cluster},
     network::Tls,
@@ -232,8 +233,8 @@ fn jump(expected: SystemTime, found: SystemTime) -> Option<String> {
     })
 }
 
-/// Counts what is told while this member leads, by kind, so that each event counts once in the cluster. Whoever falls behind has
-/// missed some, and goes on.
+/// Counts events: all for the last hour's activity, and for metrics only while this member leads, so that each counts once in the
+/// cluster. Whoever falls behind has missed some, and goes on.
 async fn count_events(context: Context) {
     use tokio::sync::broadcast::error::RecvError;
     EventKind::ALL
@@ -243,11 +244,13 @@ async fn count_events(context: Context) {
     let leadership = context.replica.leadership();
     loop {
         match changes.recv().await {
-            Ok(_) if !matches!(*leadership.borrow(), LeadershipView::Leading(_)) => {}
-            Ok(changes) => changes
-                .events
-                .iter()
-                .for_each(|event| MEASURES.told(event.kind.word())),
+            Ok(changes) => {
+                let events = changes.events.iter().map(|it| (it.wall_ms, it.kind));
+                context.replica.activity().count(events.clone(), now_ms());
+                if matches!(*leadership.borrow(), LeadershipView::Leading(_)) {
+                    events.for_each(|(_, kind)| MEASURES.told(kind.word()));
+                }
+            }
             Err(RecvError::Lagged(_)) => {}
             Err(RecvError::Closed) => return,
         }

@@ -18,13 +18,16 @@ use super::{
     status::{membership, refused, status, storage, unreadable},
 };
 use crate::{
-    access::permit::{Permit, permitted},
+    access::{
+        caller::now_ms,
+        permit::{Permit, permitted},
+    },
     cluster_id,
     member::where_it_works,
     replica::{
         MemberView, MembershipError, ProposeError, RaiseError, ReadError, Role, holding_back,
     },
-    seen::totals::Totals,
+    seen::{queue, totals::Totals},
     submit::{Refused, request_id},
 };
 
@@ -172,6 +175,18 @@ impl Cluster for Api {
         Ok(Response::new(v1::MemberVerbReply {
             leader: leader.member_id,
             changed: leader.member_id != before,
+        }))
+    }
+
+    async fn activity(
+        &self,
+        request: Request<v1::MembersRequest>,
+    ) -> Result<Response<v1::ActivityReply>, Status> {
+        permitted(request)?;
+        let waited = queue::age(&self.replica);
+        Ok(Response::new(v1::ActivityReply {
+            queue_age_ms: u64::try_from(waited.as_millis()).unwrap_or(u64::MAX),
+            ..self.replica.activity().last_hour(now_ms())
         }))
     }
 

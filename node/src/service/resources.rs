@@ -13,6 +13,7 @@ use tonic::{Request, Response, Status};
 use super::{
     Api,
     explain::no_resource,
+    filter::Filter,
     forward::{Place, place},
     logs,
     mask::shows_made,
@@ -38,8 +39,8 @@ use crate::{
 const COMMAND: &str = "Anneal::Command";
 /// Resources read under one lock,
 const AT_ONCE: usize = 50;
-/// others that are passed over because of their type,
-const PASSED_AT_ONCE: usize = 1000;
+/// others that are passed over because they are not asked for,
+const PASSED_AT_ONCE: usize = 10_000;
 /// and neighbours of them: whoever reaches this is the last.
 const NEIGHBOURS_AT_ONCE: usize = 10_000;
 
@@ -60,6 +61,7 @@ impl Resources for Api {
         if let Some(path) = &message.path {
             return self.level(stack, path, &message, detail).map(Response::new);
         }
+        let filter = Filter::of(&message)?;
         let limit = token::page_items(message.page_size);
         let start = token::read::<1>(&message.page_token)?;
         let mut after = start.map(|[after]| Text::from(after));
@@ -69,19 +71,11 @@ impl Resources for Api {
             let (page, last) = self.replica.read(|state| {
                 let mut page: Vec<Seen> = Vec::new();
                 let (mut last, mut neighbours) = (None, 0);
-                let looked_at = match message.types.is_empty() {
-                    true => AT_ONCE,
-                    false => PASSED_AT_ONCE,
-                };
-                for id in state.resources_after(stack, after.as_ref()).take(looked_at) {
-                    let resource = state.resource(id);
-                    last = resource
-                        .as_ref()
-                        .map(|resource| resource.name.clone())
-                        .or(last);
-                    let type_name = resource.and_then(|resource| resource.type_name);
-                    let is_of = |wanted: &String| type_name.is_some_and(|name| **name == **wanted);
-                    if !message.types.is_empty() && !message.types.iter().any(is_of) {
+                let next = state.resources_after(stack, after.as_ref());
+                for id in next.take(PASSED_AT_ONCE) {
+                    let resource = state.glance(id);
+                    last = resource.map(|resource| resource.name).or(last);
+                    if !resource.is_some_and(|resource| filter.admits(&resource)) {
                         continue;
                     }
                     let Some(seen) = see(state, id, detail) else {
@@ -93,7 +87,7 @@ impl Resources for Api {
                         break;
                     }
                 }
-                (page, last)
+                (page, last.cloned())
             });
             let Some(last) = last else {
                 return Ok(Response::new(v1::ListResourcesReply {
@@ -102,6 +96,11 @@ impl Resources for Api {
                 }));
             };
             after = Some(last);
+            if page.is_empty() {
+                // A search through a million must not keep other calls from this thread.
+                tokio::task::yield_now().await;
+                continue;
+            }
             let reader = self.replica.rows();
             let rows = reader.newest();
             for seen in page {

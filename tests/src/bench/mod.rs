@@ -5,6 +5,7 @@
 
 mod aws;
 pub mod beside;
+pub mod browser;
 pub mod calls;
 pub mod curves;
 mod figures;

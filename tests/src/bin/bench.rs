@@ -4,8 +4,8 @@ use std::process::ExitCode;
 
 use anneal_tests::{
     bench::{
-        beside, calls, curves, heat, idle, interrupt, openstack, patch, profile, reaction, restart,
-        secure, table,
+        beside, browser, calls, curves, heat, idle, interrupt, openstack, patch, profile, reaction,
+        restart, secure, table,
     },
     interrupted,
 };
@@ -43,6 +43,8 @@ enum Command {
     Profile(profile::Flags),
     /// Heat's REST API: many small stacks, lists of them, and what is asked of a large one
     Heat(heat::Flags),
+    /// The page of a large stack in a browser, while it converges and afterwards (needs chromium and its driver)
+    Browser(browser::Flags),
     /// Calls of an outside world: how near engines come to as many at a time as they may
     Calls(calls::Flags),
     /// The same graphs with Terraform or OpenTofu
@@ -62,6 +64,7 @@ fn run(cli: Cli) -> Result<(), String> {
         Command::Idle(flags) => idle::run(&flags),
         Command::Profile(flags) => profile::run(&flags),
         Command::Heat(flags) => heat::run(&flags),
+        Command::Browser(flags) => browser::run(&flags),
         Command::Calls(flags) => calls::run(&flags),
         Command::Beside(flags) => beside::run(&flags),
         Command::Openstack(flags) => openstack::run(&flags),

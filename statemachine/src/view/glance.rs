@@ -1,0 +1,49 @@
+//! The least that can be said of a resource, for those who pass over a million of them.
+
+use crate::StateMachine;
+use crate::id::{ResourceId, StackId, Text};
+use crate::state::{Resource, State};
+use crate::view::Phase;
+
+/// A resource at a glance. Unlike [`StateMachine::resource`], this computes nothing.
+#[derive(Clone, Copy)]
+pub struct Glance<'s> {
+    /// Its name in the stack.
+    pub name: &'s Text,
+    /// `None`: nothing is desired, and nothing is there.
+    pub phase: Option<Phase>,
+    resource: &'s Resource,
+    state: &'s State,
+}
+
+impl<'s> Glance<'s> {
+    /// The type that is desired, or else that of what is left. Costs a search among all definitions.
+    pub fn type_name(&self) -> Option<&'s Text> {
+        let Self {
+            resource, state, ..
+        } = *self;
+        let definition = resource.definition().or_else(|| {
+            let left = resource.current.or_else(|| resource.deposed().next_back());
+            Some(state.instance(left?).row.definition)
+        });
+        Some(&state.catalogue.definition(definition?).type_name)
+    }
+}
+
+impl StateMachine {
+    /// One resource at a glance.
+    pub fn glance(&self, id: ResourceId) -> Option<Glance<'_>> {
+        let resource = self.state.resources.get(&id)?;
+        Some(Glance {
+            name: &resource.row.name,
+            phase: resource.phase,
+            resource,
+            state: &self.state,
+        })
+    }
+
+    /// Whether a stack is still taking in a change: until then, its graph may change without a new revision.
+    pub fn takes_in(&self, id: StackId) -> bool {
+        self.state.stacks.get(&id).is_some_and(|it| it.takes_in())
+    }
+}

@@ -1,0 +1,49 @@
+//! Pages that the member counts and searches for: a stack too large to be read whole, and the last hour.
+
+use std::fs;
+
+use anneal_tests::{Anneal, Browser, Cluster};
+
+/// The one that fails comes last by name.
+const TEMPLATE: &str = "heat_template_version: 2021-04-16
+resources:
+  many:
+    type: OS::Heat::ResourceGroup
+    properties: { count: 1200, resource_def: { type: OS::Heat::None } }
+  zone_Last: { type: Anneal::Command, properties: { create: [test, -e, FILE] } }
+";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_finds_one_failure_among_many_and_knows_what_was_done_before_anybody_looked() {
+    let cluster = Cluster::start(2, &[]);
+    let (anneal, file) = (cluster.anneal(), cluster.dir().join("there"));
+    let template = TEMPLATE.replace("FILE", &file.display().to_string());
+    fs::write(cluster.dir().join("large.yaml"), template).expect("a template");
+    assert_ne!(anneal.run(&["up", "large.yaml"]).code, 0);
+
+    let follower = Anneal::against(cluster.members[1].address(), cluster.dir());
+    let opened = follower.json(&["ui", "--no-browser"]).expect("an address");
+    let browser = Browser::open(1280, 900).await;
+    browser.go(opened["url"].as_str().expect("a text")).await;
+    browser.press("large").await;
+    browser.sees("zone_Last").await;
+    let page = browser.run("return location.href").await;
+    let list = format!("{}/resources", page.as_str().expect("a text"));
+    browser.press("Cluster").await;
+    browser.sees("1,200 objects made").await;
+
+    for (query, said) in [
+        ("", "The first 300"),
+        ("q=119&in=many", "12 found"),
+        ("q=LAST&in=many", "No resource is like this"),
+        ("q=LAST", "1 found"),
+        ("phase=failed", "zone_Last"),
+    ] {
+        browser.go(&format!("{list}?{query}")).await;
+        browser.sees(said).await;
+    }
+    fs::write(&file, "").expect("a file");
+    anneal.ok(&["up", "large.yaml"]);
+    browser.sees("No resource is like this").await;
+    assert_eq!(browser.complaints().await, [""; 0]);
+}
