@@ -1,13 +1,16 @@
 //! A real browser without a window, led as somebody leads it who sits before it: by what is written on the page.
 
 use std::{
+    fs,
     io::{BufRead as _, BufReader},
+    os::unix::process::CommandExt as _,
     process::{Child, Command, Stdio},
+    thread,
     time::{Duration, Instant},
 };
 
 use reqwest::Method;
-use rustix::process::geteuid;
+use rustix::process::{Pid, Signal, geteuid, kill_process_group};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -18,7 +21,7 @@ const DRIVER: &str = "chromedriver";
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// It asks nobody but the pages that it is led to.
-const ALONE: [&str; 8] = [
+const ALONE: [&str; 10] = [
     "--headless=new",
     "--disable-gpu",
     "--disable-quic",
@@ -27,7 +30,13 @@ const ALONE: [&str; 8] = [
     "--disable-component-update",
     "--disable-sync",
     "--disable-dev-shm-usage",
+    "--no-proxy-server",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1",
 ];
+/// Where a browser writes, whatever its profile is.
+const PLACES: [&str; 4] = ["HOME", "TMPDIR", "XDG_CONFIG_HOME", "XDG_CACHE_HOME"];
+/// Chromium makes no narrower window: a smaller screen has to be emulated.
+const NARROWEST_WINDOW: u32 = 500;
 
 /// The name of an element's id in answers of the driver (W3C WebDriver, 11).
 const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
@@ -36,58 +45,74 @@ pub const TAB: char = '\u{e004}';
 /// See [`TAB`].
 pub const ENTER: char = '\u{e007}';
 
-/// Dropping it ends it.
+/// Dropping it ends its processes and removes its files.
 pub struct Browser {
     calls: reqwest::Client,
     /// Of the session, at the driver.
     url: String,
     driver: Child,
-    _profile: TempDir,
+    home: TempDir,
 }
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // It takes the browser with it.
-        let _ = self.driver.kill();
+        let _ = kill_process_group(Pid::from_child(&self.driver), Signal::KILL);
         let _ = self.driver.wait();
+        // Only the driver can be waited for, and the others may be in the middle of making a file.
+        let (home, since) = (self.home.path(), Instant::now());
+        while fs::remove_dir_all(home).is_err() && home.exists() && since.elapsed() < PATIENCE {
+            thread::park_timeout(LOOK_EVERY);
+        }
     }
 }
 
+/// What the driver is asked for.
+fn capabilities(width: u32, height: u32) -> Value {
+    let mut arguments: Vec<String> = ALONE.map(str::to_owned).into();
+    arguments.push(format!("--window-size={width},{height}"));
+    // The browser ends when the pipe does, so also with a test that is killed.
+    arguments.push("--remote-debugging-pipe".to_owned());
+    if geteuid().is_root() {
+        arguments.push("--no-sandbox".to_owned());
+    }
+    let mut options = json!({ "args": arguments });
+    if width < NARROWEST_WINDOW {
+        options["mobileEmulation"] =
+            json!({ "deviceMetrics": { "width": width, "height": height, "pixelRatio": 1 } });
+    }
+    json!({ "capabilities": { "alwaysMatch": {
+        // For members whose authority a test has made.
+        "acceptInsecureCerts": true,
+        "goog:chromeOptions": options,
+        "goog:loggingPrefs": { "browser": "ALL" },
+    } } })
+}
+
 impl Browser {
-    /// With a window of so many pixels.
+    /// With a window of so many pixels; a narrow one is a phone's. It does not outlive the thread that opens it.
     pub async fn open(width: u32, height: u32) -> Self {
-        let profile = TempDir::with_prefix("anneal-test-").expect("a directory");
-        let mut driver = Command::new(DRIVER);
-        let driver = driver
-            .arg("--port=0")
+        let home = TempDir::with_prefix("anneal-test-").expect("a directory");
+        let mut driver = Command::new("setpriv")
+            .args(["--pdeathsig", "KILL", DRIVER, "--port=0"])
+            .envs(PLACES.map(|place| (place, home.path())))
+            .process_group(0)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
-            .spawn();
-        let mut driver = driver.unwrap_or_else(|error| {
-            panic!("{DRIVER}: {error}: install the packages chromium and chromium-driver")
-        });
-        let said = BufReader::new(driver.stdout.take().expect("it is piped"));
+            .spawn()
+            .expect("setpriv starts");
+        let said = BufReader::new(driver.stdout.as_mut().expect("it is piped"));
         let port = said.lines().map_while(Result::ok).find_map(|line| {
             let port = line.split_once("successfully on port ")?.1;
             port.trim_end_matches('.').parse::<u16>().ok()
         });
-        let port = port.expect("it says where it listens");
-        let mut arguments: Vec<String> = ALONE.map(str::to_owned).into();
-        arguments.push(format!("--window-size={width},{height}"));
-        arguments.push(format!("--user-data-dir={}", profile.path().display()));
-        if geteuid().is_root() {
-            arguments.push("--no-sandbox".to_owned());
-        }
-        let wanted = json!({ "capabilities": { "alwaysMatch": {
-            "goog:chromeOptions": { "args": arguments },
-            "goog:loggingPrefs": { "browser": "ALL" },
-        } } });
+        let port = port.expect("the packages chromium and chromium-driver are installed");
+        let wanted = capabilities(width, height);
         let mut browser = Self {
             calls: reqwest::Client::new(),
             url: format!("http://127.0.0.1:{port}"),
             driver,
-            _profile: profile,
+            home,
         };
         let session = browser.ask(Method::POST, "/session", wanted).await;
         let session = session.expect("the driver starts a browser");
@@ -129,25 +154,65 @@ impl Browser {
 
     /// Waits until this can be read on the page.
     pub async fn sees(&self, what: &str) {
-        let since = Instant::now();
+        self.sees_in("body", what).await;
+    }
+
+    /// Waits until this can be read in an element that the CSS selector finds.
+    pub async fn sees_in(&self, selector: &str, what: &str) {
+        let (texts, what) = (texts(selector), json!(what));
+        self.until(&format!("{texts}.some(it => it.includes({what}))"), true)
+            .await;
+    }
+
+    /// Waits until the elements that the CSS selector finds have exactly these texts, in this order.
+    pub async fn lists(&self, selector: &str, all: &[&str]) {
+        self.until(&texts(selector), all).await;
+    }
+
+    /// Waits until an expression of JavaScript has this value.
+    pub async fn until(&self, expression: &str, wanted: impl Into<Value>) {
+        let (wanted, since) = (wanted.into(), Instant::now());
+        let script = json!({ "script": format!("return {expression}"), "args": [] });
         loop {
-            let text = self.text().await;
-            if text.contains(what) {
+            // It may fail while a page loads.
+            let is = self
+                .ask(Method::POST, "/execute/sync", script.clone())
+                .await;
+            if is.as_ref() == Ok(&wanted) {
                 return;
             }
-            assert!(since.elapsed() < PATIENCE, "no {what:?} in:\n{text}");
+            if since.elapsed() > PATIENCE {
+                panic!(
+                    "{expression} is {is:?}, not {wanted}, in:\n{}",
+                    self.text().await
+                );
+            }
             tokio::time::sleep(LOOK_EVERY).await;
         }
     }
 
-    /// Presses the button, link or tab that is called so, once there is one.
+    /// What a command of Chromium's DevTools protocol answers.
+    pub async fn devtools(&self, command: &str, with: Value) -> Value {
+        let asked = json!({ "cmd": command, "params": with });
+        let answer = self.ask(Method::POST, "/goog/cdp/execute", asked).await;
+        answer.unwrap_or_else(|error| panic!("{command}: {error}"))
+    }
+
+    /// Clicks what an XPath finds, once it finds something.
+    pub async fn click(&self, path: &str) {
+        self.act(path, "click", json!({})).await;
+    }
+
+    /// Chooses from the list with this label.
+    pub async fn choose(&self, label: &str, option: &str) {
+        let (list, option) = (labelled(label), quoted(option));
+        self.click(&format!("({list})/option[.={option}]")).await;
+    }
+
+    /// Presses the button, link, tab or choice that is called so, once there is one.
     pub async fn press(&self, name: &str) {
-        self.act(
-            &named(&["button", "a", "summary"], name),
-            "click",
-            json!({}),
-        )
-        .await;
+        self.click(&named(&["button", "a", "summary", "label"], name))
+            .await;
     }
 
     /// Puts text into the field with this label, in place of what is there.
@@ -212,13 +277,19 @@ impl Browser {
     }
 }
 
+/// An expression for the texts of all that a CSS selector finds.
+fn texts(selector: &str) -> String {
+    let selector = json!(selector);
+    format!("[...document.querySelectorAll({selector})].map(it => it.innerText.trim())")
+}
+
 /// Elements of these kinds with this text or label.
 fn named(kinds: &[&str], name: &str) -> String {
     let name = quoted(name);
     let kinds = kinds.iter().map(|kind| {
         // In a picture it has another namespace.
         format!(
-            "//*[local-name()='{kind}' and not(@hidden) and (normalize-space(.)={name} or @aria-label={name})]"
+            "//*[local-name()='{kind}' and not(@hidden or @disabled) and (normalize-space(.)={name} or @aria-label={name})]"
         )
     });
     kinds.collect::<Vec<_>>().join(" | ")
