@@ -1,7 +1,7 @@
 // A question before something that is not taken back easily.
 
 import { wordsOf } from "./api.js";
-import { el, put } from "./dom.js";
+import { el, headingOver, put } from "./dom.js";
 
 /**
  * Asks, and does it. What is refused is told where it was asked, so that nothing typed is lost.
@@ -14,6 +14,8 @@ import { el, put } from "./dom.js";
  * @param {() => Promise<void>} question.act
  */
 export function ask({ title, body, verb, isGrave, type, act }) {
+  const opener = document.activeElement;
+  const heading = headingOver(opener);
   const problem = el("p", { class: "problem", role: "alert" });
   const typed = el("input", {
     id: "typed",
@@ -27,7 +29,7 @@ export function ask({ title, body, verb, isGrave, type, act }) {
   /** @type {HTMLDialogElement} */
   const dialog = el(
     "dialog",
-    { "aria-labelledby": "question", close: () => dialog.remove() },
+    { "aria-labelledby": "question", close: closed },
     el(
       "form",
       { submit },
@@ -41,6 +43,11 @@ export function ask({ title, body, verb, isGrave, type, act }) {
       el("div", { class: "buttons" }, el("button", { type: "button", click: close }, "Leave it"), go),
     ),
   );
+
+  function closed() {
+    dialog.remove();
+    if (!opener?.isConnected) heading?.focus({ preventScroll: true });
+  }
 
   function look() {
     go.disabled = type !== undefined && typed.value !== type;

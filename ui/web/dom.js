@@ -92,12 +92,34 @@ export function svg(tag, properties = {}, ...children) {
  * @param {Child[]} children
  */
 export function put(parent, ...children) {
-  const wanted = nodes(children);
+  const focused = document.activeElement;
+  arrange(parent, nodes(children));
+  if (focused === document.activeElement || !(focused instanceof HTMLElement)) return;
+  // What is moved or removed loses the focus, and a screen reader would begin at the top again.
+  (focused.isConnected ? focused : headingOver(parent))?.focus({ preventScroll: true });
+}
+
+/**
+ * Where the focus goes when what had it in this element is gone.
+ * @param {Element | null} element
+ * @returns {HTMLElement | null}
+ */
+export const headingOver = (element) =>
+  element && (element.querySelector("h1[tabindex], h2[tabindex]") ?? headingOver(element.parentElement));
+
+/**
+ * @param {Element} parent
+ * @param {Node[]} wanted
+ */
+function arrange(parent, wanted) {
+  const keys = new Set(wanted.map(keyOf));
   /** @type {Map<string, Element>} */
   const known = new Map();
-  for (const old of parent.children) {
+  for (const old of [...parent.children]) {
     const key = keyOf(old);
-    if (key) known.set(key, old);
+    if (key && keys.has(key)) known.set(key, old);
+    // At once: all that comes after it would else be moved before it.
+    else if (key) old.remove();
   }
   // What is there, and is given again itself, is nobody else's place.
   const lasting = new Set(wanted.filter((it) => it.parentNode === parent));
@@ -151,5 +173,5 @@ function change(old, next) {
   const [own, newest] = [handlers.get(old) ?? {}, handlers.get(next) ?? {}];
   for (const type of Object.keys(own)) if (!(type in newest)) own[type] = () => {};
   for (const [type, handler] of Object.entries(newest)) on(old, type, handler);
-  put(old, ...next.childNodes);
+  arrange(old, [...next.childNodes]);
 }

@@ -79,7 +79,9 @@ function askWho(why) {
   current?.closes.abort();
   current = null;
   document.title = "Sign in · Anneal";
+  document.getElementById("who")?.replaceChildren();
   main.replaceChildren(signInPage(why, start));
+  main.querySelector("h1")?.focus();
 }
 
 /**
@@ -112,7 +114,7 @@ async function start() {
     put(place, el("bdi", { title: `known by ${who.known_by}` }, inWords(who)), out);
   } catch (error) {
     if (error instanceof CallError && error.code === Code.UNKNOWN_CALLER) return askWho(refused);
-    main.replaceChildren(refusal(error));
+    main.replaceChildren(refusal(error), el("p", { class: "empty" }, "This page asks again by itself."));
     setTimeout(start, 2000);
     return;
   }
@@ -147,6 +149,12 @@ window.addEventListener("unhandledrejection", ({ reason }) => {
 });
 
 window.addEventListener("signed-out", () => askWho("Your session has ended."));
+
+// Followed as a link it would be a step in the history, and the page would be made anew.
+document.querySelector(".skip")?.addEventListener("click", (event) => {
+  event.preventDefault();
+  main.focus();
+});
 
 begin(show);
 // An address with a code, opened where these pages are shown already.

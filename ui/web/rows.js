@@ -43,6 +43,7 @@ export function rows(options, signal) {
     at = Math.max(0, Math.min(at, items.length - 1));
     // What has the focus stays, wherever it has scrolled to.
     if (items.length > 0 && !places.includes(at)) places.push(at);
+    places.sort((a, b) => a - b);
     element.style.height = `${items.length * height}px`;
     put(
       element,
@@ -83,6 +84,7 @@ export function rows(options, signal) {
   element.addEventListener("focusin", (event) => {
     const row = /** @type {Element} */ (event.target).closest("li");
     at = Number(row?.getAttribute("data-place") ?? at);
+    for (const link of element.querySelectorAll("a")) link.tabIndex = row?.contains(link) ? 0 : -1;
   });
   element.addEventListener("keydown", (event) => {
     const page = Math.max(1, Math.floor(innerHeight / options.height()) - 2);
@@ -117,6 +119,10 @@ export function rows(options, signal) {
     seen: () => items.slice(range().first, range().last),
     /** @param {T[]} given */
     set(given) {
+      // The arrows go on from the row that has the focus, wherever that is now.
+      const key = element.querySelector("li:focus-within")?.getAttribute("data-key");
+      const place = key ? given.findIndex((item) => options.key(item) === key) : -1;
+      if (place >= 0) at = place;
       items = given;
       draw();
     },
