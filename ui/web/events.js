@@ -2,6 +2,7 @@
 
 import { call } from "./api.js";
 import { el, put } from "./dom.js";
+import { insist } from "./live.js";
 import { toResource } from "./route.js";
 import { clock, name, plain } from "./words.js";
 
@@ -57,7 +58,7 @@ export function history(stack, resource, signal, page_size = 100) {
 
   function draw() {
     more.hidden = !page_token && !from_index;
-    const empty = isKnown && events.length === 0 ? el("li", { class: "none" }, "Nothing is kept.") : null;
+    const empty = isKnown && events.length === 0 ? el("li", { class: "none" }, "No events.") : null;
     put(list, empty, ...events.map((event) => row(stack, event, resource !== "")));
   }
 
@@ -91,7 +92,7 @@ export function history(stack, resource, signal, page_size = 100) {
   draw();
   return {
     element,
-    load,
+    load: () => insist(signal, load),
     /** @param {StackEvent} event */
     add(event) {
       if ((resource && event.resource !== resource) || known.has(keyOf(event))) return;

@@ -44,8 +44,14 @@ function seen(signal) {
  */
 export function sleep(ms, signal) {
   return new Promise((done) => {
-    const timer = setTimeout(done, ms);
-    signal.addEventListener("abort", () => (clearTimeout(timer), done(undefined)), { once: true });
+    const wake = () => {
+      clearTimeout(timer);
+      // A page may be open for days, and sleeps several times a second.
+      signal.removeEventListener("abort", wake);
+      done(undefined);
+    };
+    const timer = setTimeout(wake, ms);
+    signal.addEventListener("abort", wake);
   });
 }
 
@@ -71,6 +77,8 @@ export async function follow(method, request, signal, each) {
       if (document.hidden) timer = window.setTimeout(end, UNSEEN_FOR_MS);
     };
     document.addEventListener("visibilitychange", hide, { signal: cut.signal });
+    // A page that is kept for the Back button keeps its connection, and its timers stand still.
+    addEventListener("pagehide", end, { signal: cut.signal });
     try {
       for await (const message of stream(method, [request()], cut.signal, SILENCE_MS)) {
         if (signal.aborted) return;
@@ -115,4 +123,16 @@ export async function repeat(signal, ask) {
     }
     await sleep(pause, signal);
   }
+}
+
+/**
+ * Does something once, and begins again as long as the member does not answer.
+ * @param {AbortSignal} signal
+ * @param {() => Promise<unknown>} ask
+ */
+export async function insist(signal, ask) {
+  if (signal.aborted) return;
+  const done = new AbortController();
+  signal.addEventListener("abort", () => done.abort(), { signal: done.signal });
+  await repeat(done.signal, () => ask().then(() => (done.abort(), 0))).finally(() => done.abort());
 }

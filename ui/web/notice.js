@@ -50,12 +50,7 @@ export function refusal(error) {
   const code = error instanceof CallError ? error.code : 0;
   // The frame asks who it is.
   if (code === Code.UNKNOWN_CALLER) dispatchEvent(new Event("signed-out"));
-  const advice =
-    code === Code.FORBIDDEN
-      ? "Somebody with the role admin can give you a token for more."
-      : code === Code.UNAVAILABLE
-        ? "This page asks again by itself."
-        : "";
+  const advice = code === Code.FORBIDDEN && "Somebody with the role admin can give you a token for more.";
   return el(
     "div",
     { class: "refusal", role: "alert" },

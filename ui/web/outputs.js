@@ -2,6 +2,7 @@
 
 import { call, stream } from "./api.js";
 import { el, put } from "./dom.js";
+import { insist } from "./live.js";
 import { refusal } from "./notice.js";
 import { may } from "./session.js";
 import { textOf } from "./submission.js";
@@ -11,6 +12,8 @@ import { duration, name, output as shownOutput, plain, value } from "./words.js"
 
 /** Of a longer template the rest is in the file. */
 const SHOWN = 200_000;
+/** The template of more resources may have many megabytes, and is read only for whoever asks. */
+const LARGE = 3000;
 
 /**
  * @param {import("./stack.js").Context} context
@@ -23,15 +26,10 @@ export function outputsView({ ref, signal }) {
   const values = el("div", {});
   const template = el("div", {});
 
-  async function load() {
-    try {
-      /** @type {Stack} */
-      const stack = await call("Stacks/Show", { ...ref, show_secrets }, signal);
-      put(values, ...tables(stack));
-    } catch (error) {
-      if (!signal.aborted) put(values, refusal(error));
-    }
-  }
+  const load = () =>
+    insist(signal, async () => {
+      put(values, ...tables(await call("Stacks/Show", { ...ref, show_secrets }, signal)));
+    }).catch((error) => put(values, refusal(error)));
 
   /** @param {Stack} stack */
   function tables({ outputs, parameters, namespace, options }) {
@@ -114,7 +112,11 @@ export function outputsView({ ref, signal }) {
         heading,
         el("a", { class: "button", href: file, download: `${ref.name}.yaml` }, "Save as a file"),
       ),
-      el("pre", { class: "template", tabindex: "0", "aria-label": "Template" }, text.slice(0, SHOWN)),
+      el(
+        "pre",
+        { class: "template", tabindex: "0", role: "region", "aria-label": "Template" },
+        text.slice(0, SHOWN),
+      ),
       text.length > SHOWN ? el("p", { class: "hint" }, "The rest is in the file.") : null,
     );
   }
@@ -123,8 +125,11 @@ export function outputsView({ ref, signal }) {
     element: el("div", { class: "wide" }, values, template),
     changed(stack) {
       const isNew = stack.revision !== revision;
-      if (isNew && stack.status !== "deleted")
-        loadTemplate().catch((error) => signal.aborted || put(template, refusal(error)));
+      const click = () =>
+        insist(signal, loadTemplate).catch((error) => signal.aborted || put(template, refusal(error)));
+      if (isNew && stack.counts.total > LARGE)
+        put(template, el("button", { type: "button", click }, "Show the template"));
+      else if (isNew && stack.status !== "deleted") click();
       if (isNew || stack.status !== status) load();
       ({ revision, status } = stack);
     },

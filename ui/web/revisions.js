@@ -4,6 +4,7 @@ import { call, change, stream } from "./api.js";
 import { changes } from "./changes.js";
 import { ask } from "./dialog.js";
 import { el, put } from "./dom.js";
+import { insist } from "./live.js";
 import { notice, refusal } from "./notice.js";
 import { go, toStack } from "./route.js";
 import { author, may } from "./session.js";
@@ -41,8 +42,9 @@ export function revisionsView({ ref, stack, signal }) {
 
   /** @param {Revision} it */
   function row(it) {
-    const place = el("div", { "aria-live": "polite" });
     const compare = async () => {
+      // Looked up: a row that is drawn again keeps its first elements.
+      const place = /** @type {Element} */ (list.querySelector(`[data-key="${it.revision}"] > [aria-live]`));
       put(place, el("p", { class: "hint" }, "Comparing"));
       try {
         const items = await differences(ref, it.revision, signal);
@@ -85,7 +87,7 @@ export function revisionsView({ ref, stack, signal }) {
           ? el("button", { type: "button", click: () => back(it.revision) }, "Go back to it…")
           : null,
       ),
-      place,
+      el("div", { "aria-live": "polite" }),
     );
   }
 
@@ -124,7 +126,8 @@ export function revisionsView({ ref, stack, signal }) {
     changed(/** @type {Stack} */ now) {
       if (now.revision === newest && now.settled_revision === settled) return;
       [newest, settled] = [now.revision, now.settled_revision];
-      if (now.status !== "deleted") load().catch((error) => signal.aborted || put(hint, refusal(error)));
+      if (now.status !== "deleted")
+        insist(signal, load).catch((error) => signal.aborted || put(hint, refusal(error)));
     },
   };
 }
@@ -190,7 +193,7 @@ function compare(kind, now, then) {
       unknown: false,
       hidden: false,
     }));
-    return [{ name, type, action, changes: action === "update" ? changes : [] }];
+    return [{ name, type, action, changes: action === "delete" ? [] : changes }];
   });
 }
 
