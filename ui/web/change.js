@@ -9,7 +9,7 @@ import { planned } from "./plan.js";
 import { problemList } from "./problems.js";
 import { declared } from "./revisions.js";
 import { go, toStack } from "./route.js";
-import { author, ownNamespaces } from "./session.js";
+import { author, may, ownNamespaces } from "./session.js";
 import { submission, textOf } from "./submission.js";
 
 /** @typedef {import("./types.js").PreviewSummary} PreviewSummary */
@@ -51,6 +51,8 @@ remove: []
  * @returns {import("./stack.js").StackView}
  */
 export function changeView({ ref, signal }) {
+  if (!may("operator", ref.namespace))
+    return { element: el("p", { class: "empty" }, "Only an operator can change this stack.") };
   return { element: form(ref, signal) };
 }
 
@@ -67,6 +69,29 @@ export function changePage(_, signal) {
     form(null, signal),
   );
   return { title: "New stack", element };
+}
+
+/**
+ * Gives what would be created its properties. Only a preview in full has them, which can't be the plan: it counts groups as resources.
+ * @param {PreviewResource[]} items
+ * @param {object[]} messages
+ * @param {AbortSignal} signal
+ */
+async function addValues(items, messages, signal) {
+  const created = new Map(items.filter((it) => it.action === "create").map((it) => [it.name, it]));
+  for await (const { resource } of stream("Stacks/Preview", messages, signal)) {
+    const item = created.get(resource?.name);
+    if (!item || !resource.values_json) continue;
+    item.changes = Object.entries(JSON.parse(resource.values_json))
+      .filter(([, it]) => it !== null)
+      .map(([property, it]) => ({
+        property,
+        before: "",
+        after: JSON.stringify(it),
+        unknown: false,
+        hidden: false,
+      }));
+  }
 }
 
 /**
@@ -121,7 +146,7 @@ function form(old, signal) {
    * What goes over the wire.
    * @param {string} request_id
    */
-  function messages(request_id, all = false) {
+  function messages(request_id) {
     const { parameters, clear_parameters } = fields.changed();
     const header = {
       request_id,
@@ -133,7 +158,7 @@ function form(old, signal) {
       ...(old && !isPatch ? { keep_absent: true, clear_parameters } : {}),
       ...(failure.value ? { options: { on_failure: failure.value } } : {}),
     };
-    return { header, texts: texts.texts(all || !old) };
+    return { header, texts: texts.texts(!old) };
   }
 
   /** What was shown is no longer what would be done. */
@@ -142,11 +167,15 @@ function form(old, signal) {
     look();
   }
 
-  function look() {
+  function forgetPlan() {
     plan = null;
     edits++;
     put(result);
     clearTimeout(timer);
+  }
+
+  function look() {
+    forgetPlan();
     timer = window.setTimeout(() => validate().catch(() => {}), PAUSE_MS);
     if (!isPatch) fields.set(declaredIn(texts.template()));
   }
@@ -155,14 +184,23 @@ function form(old, signal) {
     // A patch means nothing without its stack: a preview tells what is wrong with it.
     if (isPatch || signal.aborted) return;
     const mine = edits;
-    const { header, texts: given } = messages("", true);
-    const { keep_absent, clear_parameters, ...rest } = /** @type {any} */ (header);
-    const reply = await call(
-      "Stacks/Validate",
-      submission({ ...rest, name: rest.name || "new" }, given),
-      signal,
-    );
-    if (mine === edits) tell(reply.problems);
+    const found = await problemsNow();
+    if (mine === edits) tell(found);
+  }
+
+  /** @returns {Promise<Problem[]>} */
+  async function problemsNow() {
+    const { header, texts: given } = messages("");
+    const asked = submission({ ...header, name: header.name || "new" }, given);
+    if (!old) return (await call("Stacks/Validate", asked, signal)).problems;
+    // Only a preview knows the parameters and environments that the stack has already.
+    try {
+      for await (const { summary } of stream("Stacks/Preview", asked, signal)) return summary.warnings;
+      return [];
+    } catch (error) {
+      if (error instanceof CallError && error.problems.length > 0) return error.problems;
+      throw error;
+    }
   }
 
   /** @param {Problem[]} found */
@@ -173,7 +211,7 @@ function form(old, signal) {
 
   async function show() {
     clearTimeout(timer);
-    if (!called.value.trim()) return called.focus();
+    if (!called.value.trim()) return void called.reportValidity();
     preview.disabled = true;
     put(result, el("p", { class: "hint" }, "Looking what would change"));
     const mine = edits;
@@ -191,7 +229,11 @@ function form(old, signal) {
         if (told) summary = told;
         if (resource && resource.action !== "unchanged" && items.length < SHOWN) items.push(resource);
       }
-      if (!summary || mine !== edits) return;
+      if (!summary) return;
+      const all = summary.create + summary.update + summary.replace + summary.delete + summary.unchanged;
+      if (summary.create > 0 && all <= LARGE && !isPatch)
+        await addValues(items, submission({ ...header, in_full: true }, given), signal);
+      if (mine !== edits) return;
       const { plan_id, base_revision } = summary;
       plan = {
         summary,
@@ -206,6 +248,7 @@ function form(old, signal) {
       refused(error);
     } finally {
       preview.disabled = false;
+      if (document.activeElement === document.body) preview.focus({ preventScroll: true });
     }
   }
 
@@ -229,6 +272,7 @@ function form(old, signal) {
     } catch (error) {
       const isStale = error instanceof CallError && ["plan_stale", "base_moved"].includes(error.reason);
       if (isStale) await show();
+      else forgetPlan();
       refused(error);
     }
   }
@@ -240,6 +284,7 @@ function form(old, signal) {
     whole.setAttribute("aria-pressed", String(!to));
     fields.element.hidden = to;
     put(problems);
+    forgetPlan();
     load().catch(refused);
   }
   const whole = el(
@@ -289,6 +334,7 @@ function form(old, signal) {
 
   function discard() {
     drafts.delete(keyOf());
+    forgetPlan();
     load().catch(refused);
   }
 

@@ -16,7 +16,7 @@ const SIGNS = /** @type {Record<string, string>} */ ({
   replace: "M4 5.5h8l-2-2M12 10.5H4l2 2",
   take_back: "M12 11V8a3 3 0 0 0-3-3H4l2.5-2.5M4 5l2.5 2.5",
 });
-/** Properties of one resource that are seen at once. */
+/** Changed properties of one resource, and new resources, whose values are seen at once. */
 const UNFOLDED = 6;
 /** Named at once. */
 const SHOWN = 500;
@@ -38,13 +38,16 @@ export function changes(items) {
   return el(
     "div",
     {},
-    el("ul", { class: "changes" }, ...sorted.slice(0, SHOWN).map(item)),
+    el("ul", { class: "changes" }, ...sorted.slice(0, SHOWN).map((it) => item(it, items.length))),
     rest > 0 ? el("p", { class: "hint" }, `And ${number(rest)} more.`) : null,
   );
 }
 
-/** @param {Item} it */
-function item(it) {
+/**
+ * @param {Item} it
+ * @param {number} among how many
+ */
+function item(it, among) {
   const head = [
     actionSign(it.action),
     el("strong", { class: `does-${it.action}` }, plain(it.action)),
@@ -55,7 +58,7 @@ function item(it) {
   ];
   const why = it.because ? el("p", { class: "hint" }, it.because) : null;
   if (it.changes.length === 0) return el("li", {}, el("div", { class: "line" }, ...head), why);
-  const isLong = it.changes.length > UNFOLDED;
+  const isLong = (it.action === "create" ? among : it.changes.length) > UNFOLDED;
   return el(
     "li",
     {},
@@ -64,14 +67,19 @@ function item(it) {
       { open: !isLong },
       el("summary", {}, ...head),
       why,
-      el("dl", { class: "properties" }, ...it.changes.flatMap(property)),
+      el("dl", { class: "properties" }, ...it.changes.flatMap(it.action === "create" ? given : property)),
     ),
   );
 }
 
 /** @param {PropertyChange} it */
+const given = (it) => [el("dt", {}, name(it.property)), el("dd", {}, el("ins", {}, value(it.after)))];
+
+/** @param {PropertyChange} it */
 function property(it) {
-  const [before, after] = [value(it.before), value(it.after)];
+  // The number 1 and the text "1" would look the same.
+  const isAlike = value(it.before) === value(it.after) && it.before !== it.after;
+  const [before, after] = isAlike ? [it.before, it.after] : [value(it.before), value(it.after)];
   const isText = before.includes("\n") && after.includes("\n");
   const hint = it.unknown ? "known only when what it depends on is there" : it.hidden ? "partly secret" : "";
   const sides = isText

@@ -23,6 +23,8 @@ export function editor(label, typed) {
     autocomplete: "off",
     autocapitalize: "off",
     wrap: "off",
+    // Until it has its text, which would replace what was typed.
+    readonly: true,
     input: () => (count(), typed(text.value)),
     scroll: () => (gutter.scrollTop = text.scrollTop),
   });
@@ -42,6 +44,7 @@ export function editor(label, typed) {
      */
     set(value, name) {
       text.value = value;
+      text.readOnly = false;
       text.setAttribute("aria-label", name);
       count();
       text.scrollTop = gutter.scrollTop = 0;

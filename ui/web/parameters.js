@@ -12,6 +12,21 @@ import { name, value } from "./words.js";
  * @returns {Declared[]}
  */
 export function declaredIn(template) {
+  try {
+    const { parameters, Parameters } = JSON.parse(template);
+    return Object.entries(parameters ?? Parameters ?? {}).map(([name, it]) => ({
+      name,
+      description: String(it?.description ?? it?.Description ?? ""),
+      fallback: value(JSON.stringify(it?.default ?? it?.Default ?? "")),
+      hidden: String(it?.hidden ?? it?.NoEcho) === "true",
+    }));
+  } catch {
+    return declaredInYaml(template);
+  }
+}
+
+/** @param {string} template */
+function declaredInYaml(template) {
   const block =
     /^parameters:[ \t]*\r?\n((?:[ \t]+.*\r?\n|[ \t]*\r?\n|#.*\r?\n)*)/m.exec(`${template}\n`)?.[1] ?? "";
   const indent = /^[ \t]*(?=[^ \t#\r\n])/m.exec(block)?.[0] ?? "  ";
@@ -41,20 +56,21 @@ export function parameterFields(edited) {
   const typed = new Map();
   /** @type {Map<string, ParameterValue>} */
   let known = new Map();
+  /** Those that have a field: what was typed for another could not be taken back. */
+  let names = new Set();
   const element = el("div", { class: "parameters" });
 
   /** @param {Declared} it */
   function field(it) {
     const old = known.get(it.name);
     const isHidden = it.hidden || Boolean(old?.hidden);
-    /** @type {HTMLInputElement} */
     const input = el("input", {
       id: `parameter-${it.name}`,
       type: isHidden ? "password" : "text",
       autocomplete: "off",
       spellcheck: "false",
       placeholder: isHidden ? (old ? "stays as it is" : "") : it.fallback ? `default: ${it.fallback}` : "",
-      input: () => (typed.set(it.name, input.value), edited()),
+      input: ({ target }) => (typed.set(it.name, target.value), edited()),
     });
     input.value = typed.get(it.name) ?? (old?.given && !isHidden ? value(old.json) : "");
     return el(
@@ -74,13 +90,16 @@ export function parameterFields(edited) {
      */
     set(declared, given) {
       if (given) known = new Map(given.map((it) => [it.name, it]));
+      names = new Set(declared.map((it) => it.name));
       // A field that is there keeps what is typed.
       const fields = new Map([...element.children].map((it) => [it.getAttribute("data-key"), it]));
       put(element, ...declared.map((it) => (given ? null : fields.get(it.name)) ?? field(it)));
     },
     /** What is to be sent: values, and the names of those that have their defaults again. */
     changed() {
-      const entries = [...typed].filter(([key, text]) => text !== "" || known.get(key)?.given);
+      const entries = [...typed].filter(
+        ([key, text]) => names.has(key) && (text !== "" || known.get(key)?.given),
+      );
       return {
         parameters: entries.filter(([, text]) => text !== "").map(([name, value]) => ({ name, value })),
         clear_parameters: entries.filter(([, text]) => text === "").map(([name]) => name),

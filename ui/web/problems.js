@@ -6,6 +6,8 @@ import { name } from "./words.js";
 /** @typedef {import("./types.js").Problem} Problem */
 
 const MISSING = /^the file "(.+)" was not supplied$/;
+/** How the command line gives a parameter. */
+const FLAG = /with -p \S+=VALUE/;
 
 /**
  * @param {Problem[]} problems
@@ -29,7 +31,7 @@ export function problemList(problems, texts) {
               place,
             )
           : name(place),
-        ` ${it.severity === "warning" ? "warning: " : ""}${it.message}${it.suggestion ? `: did you mean ${it.suggestion}?` : ""}`,
+        ` ${it.severity === "warning" ? "warning: " : ""}${it.message.replace(FLAG, "in its field below")}${it.suggestion ? `: did you mean ${it.suggestion}?` : ""}`,
         it.within ? el("span", { class: "hint" }, ` in ${it.within}`) : null,
         missing ? el("button", { type: "button", click: () => texts.choose(missing) }, "Choose it…") : null,
       );

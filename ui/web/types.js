@@ -66,10 +66,10 @@
 /** @typedef {{index: number, sequence: number, time_ms: number, namespace: string, stack: string, resource: string, kind: string, text: string, revision: number}} StackEvent */
 /** @typedef {{revision: number, time_ms: number, by: string, change: string, rollback_to: number, current: boolean, settled: boolean}} Revision */
 /** @typedef {{property: string, before: string, after: string, unknown: boolean, hidden: boolean}} PropertyChange */
-/** @typedef {{name: string, type: string, action: string, properties: string[], because: string, depends_on_unknown: boolean, changes: PropertyChange[]}} PreviewResource */
+/** @typedef {{name: string, type: string, action: string, properties: string[], because: string, depends_on_unknown: boolean, changes: PropertyChange[], values_json: string}} PreviewResource */
 /** @typedef {{plan_id: string, base_revision: number, create: number, update: number, replace: number, delete: number, take_back: number, unchanged: number, warnings: Problem[]}} PreviewSummary */
 /** @typedef {{path: string, desired: string, found: string}} Difference */
-/** @typedef {{read: number, drifts: {resource: string, vanished: boolean, differences: Difference[]}[], failures: {resource: string, message: string}[]}} Checked */
+/** @typedef {{read: number, index: number, drifts: {resource: string, vanished: boolean, differences: Difference[]}[], failures: {resource: string, message: string}[]}} Checked */
 
 /** @typedef {{id: number, address: string, role: string, last_log_index: number, applied_index: number, reachable: boolean, becomes_voter: boolean}} Member */
 /** @typedef {{member_id: number, incarnation: number, address: string, host_id: string, lease: string, capacity: number, in_flight: number, labels: string[]}} Engine */
