@@ -15,6 +15,13 @@ const FEW = 20;
 /** @typedef {import("./types.js").Stack} Stack */
 
 /**
+ * One that has converged or is being deleted keeps that status, and only its reason tells.
+ * @param {Stack} stack
+ */
+export const isPaused = ({ status, reason }) =>
+  status === "paused" || reason.startsWith("the stack is paused");
+
+/**
  * @param {Stack} stack
  * @param {() => void} check
  */
@@ -32,7 +39,11 @@ export function actions(stack, check) {
   ) => button(text, () => perform(act, done));
 
   const isMoving = status === "converging" || (status === "deleting" && !stack.stuck);
-  const isHeld = status === "failed" || stack.stuck;
+  const isHeld = stack.counts.failed > 0 || (status === "failed" && stack.counts.on_hold === 0);
+  const toggle = () =>
+    isPaused(stack)
+      ? perform(() => verb("Resume"), "It goes on.")
+      : perform(() => verb("Pause"), "Nothing new starts. What runs comes to its end.");
   return [
     isHeld && status !== "deleting"
       ? now(
@@ -41,9 +52,13 @@ export function actions(stack, check) {
           "Its failures are forgotten: all that had failed is tried again.",
         )
       : null,
-    status === "paused" ? now("Resume", () => verb("Resume"), "It goes on.") : null,
-    status === "converging"
-      ? now("Pause", () => verb("Pause"), "Nothing new starts. What runs comes to its end.")
+    // Also a stack that has failed is tried again by itself, and one that has converged is healed.
+    status !== "deleting" || isPaused(stack)
+      ? el(
+          "button",
+          { type: "button", "data-key": "pause", click: toggle },
+          isPaused(stack) ? "Resume" : "Pause",
+        )
       : null,
     status === "converging" || status === "failed"
       ? button(status === "failed" ? "Go back…" : "Cancel…", () => stop(stack, verb))
@@ -67,7 +82,7 @@ async function again({ namespace, name, counts }) {
   /** @type {import("./types.js").Overview} */
   const { notable } = await call("Stacks/Overview", { namespace, name });
   const failed = notable.filter((it) => it.phase === "failed");
-  if (failed.length === counts.failed && failed.length <= FEW) {
+  if (failed.length > 0 && failed.length === counts.failed && failed.length <= FEW) {
     for (const it of failed) {
       await change("Resources/Retry", (request_id) => ({
         request_id,
@@ -92,9 +107,9 @@ function stop({ name, status, settled_revision }, verb) {
     settled_revision > 0
       ? `revision ${settled_revision}, the last one that settled`
       : "nothing: all that was made is deleted";
-  const back = el("input", { type: "radio", name: "then", checked: true });
-  const stay = el("input", { type: "radio", name: "then" });
   const isMoving = status === "converging";
+  const back = el("input", { type: "radio", name: "then", checked: !isMoving || settled_revision > 0 });
+  const stay = el("input", { type: "radio", name: "then", checked: !back.checked });
   ask({
     title: isMoving ? `Cancel the change of ${name}?` : `Take the change of ${name} back?`,
     body: isMoving
@@ -106,6 +121,8 @@ function stop({ name, status, settled_revision }, verb) {
       : [el("p", {}, `The stack goes back to ${to}.`)],
     verb: isMoving ? "Cancel the change" : "Go back",
     isGrave: settled_revision === 0,
+    // Going back to nothing deletes as much as a deletion does.
+    type: settled_revision === 0 && !isMoving ? name : undefined,
     act: async () => {
       await verb("Cancel", { rollback: back.checked });
       notice(back.checked ? "It goes back." : "It stays as it is.");
