@@ -36,7 +36,7 @@ export function authors(signal) {
           newest.set(key, entry);
       }
       before_index = reply.next_before_index;
-      if (!before_index || before_index <= known || newest.size >= stacks) break;
+      if (!before_index || before_index <= known || (known === 0 && newest.size >= stacks)) break;
     }
     return first;
   }

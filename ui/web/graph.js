@@ -1,7 +1,7 @@
 // The graph of a stack: each box below what it requires, with what it waits for in the colour of that.
 
 import { el, put, svg } from "./dom.js";
-import { BOX_HEIGHT, layout, telling } from "./layout.js";
+import { BOX_HEIGHT, layout, telling, ways } from "./layout.js";
 import { bar, inWords, sign, worst } from "./phases.js";
 import { toResource, toStack } from "./route.js";
 import { name, number, plain } from "./words.js";
@@ -20,6 +20,8 @@ export function graph(stack, signal) {
   /** @type {Overview | null} */
   let overview = null;
   let selected = "";
+  /** @type {Set<string>} */
+  let drifted = new Set();
   /** What was laid out last, and for how much room. */
   let drawn = {
     shape: "",
@@ -52,7 +54,8 @@ export function graph(stack, signal) {
     put(
       boxes,
       ...nodes.map((node, at) => {
-        const phase = worst(node.counts);
+        const hasDrifted = !node.folded && drifted.has(node.name);
+        const phase = hasDrifted ? "drifted" : worst(node.counts);
         const style = {
           left: `${places[at].left}px`,
           top: `${places[at].top}px`,
@@ -73,25 +76,23 @@ export function graph(stack, signal) {
             },
             sign(phase),
             ...content(node),
-            el("span", { class: "unseen" }, told(node, requires[at])),
+            el("span", { class: "unseen" }, hasDrifted && "drifted, ", told(node, requires[at])),
           ),
         );
       }),
     );
+    const way = ways(drawn.is);
     const above = chosen < 0 ? new Set() : requiredBy(chosen);
     put(
       lines,
       ...edges.map(({ from, to }, at) => {
         if (!drawn.telling.has(at) && from !== chosen) return null;
-        const [a, b] = [places[to], places[from]];
-        const isSide = b.top <= a.top;
-        const x = [a.left + width / 2, b.left + width / 2];
-        const y = [a.top + (isSide ? BOX_HEIGHT / 2 : BOX_HEIGHT), b.top + (isSide ? BOX_HEIGHT / 2 : 0)];
-        const bend = isSide ? 0 : Math.min(40, (y[1] - y[0]) / 2);
-        const d = `M${x[0]} ${y[0]}C${x[0]} ${y[0] + bend} ${x[1]} ${y[1] - bend} ${x[1]} ${y[1]}`;
+        const d = way(places[to], places[from]);
         const [phase, waits] = [worst(nodes[to].counts), worst(nodes[from].counts)];
         const holds = phase !== "settled" && waits !== "settled" ? `holds is-${phase}` : "";
-        return svg("path", { d, class: `${holds} ${above.has(from) ? "is-chosen" : ""}` });
+        // Of what waits, the way to the cause is marked, and not all that it requires.
+        const isChosen = above.has(from) && (holds || nodes[chosen].counts.waiting === 0);
+        return svg("path", { d, class: `${holds} ${isChosen ? "is-chosen" : ""}` });
       }),
     );
   }
@@ -132,12 +133,14 @@ export function graph(stack, signal) {
     if (!to || !from || event.ctrlKey || event.metaKey || event.altKey) return;
     event.preventDefault();
     const next = nearest(from, [...boxes.children], to);
-    if (!next) return;
-    stop = next.getAttribute("data-key") ?? "";
-    for (const link of boxes.querySelectorAll("a")) link.tabIndex = link.parentElement === next ? 0 : -1;
-    next.querySelector("a")?.focus();
+    next?.querySelector("a")?.focus();
   });
-  const observer = new ResizeObserver(draw);
+  boxes.addEventListener("focusin", ({ target }) => {
+    stop = /** @type {Element} */ (target).closest("li")?.getAttribute("data-key") ?? "";
+    for (const link of boxes.querySelectorAll("a")) link.tabIndex = link === target ? 0 : -1;
+  });
+  // Drawing sets the height, and an observer must not change what it observes.
+  const observer = new ResizeObserver(() => requestAnimationFrame(draw));
   observer.observe(element);
   signal.addEventListener("abort", () => observer.disconnect(), { once: true });
 
@@ -148,12 +151,31 @@ export function graph(stack, signal) {
       overview = told;
       draw();
     },
+    /** @param {string[]} resources that have drifted */
+    mark(resources) {
+      drifted = new Set(resources);
+      draw();
+    },
     /** @param {string} resource */
     select(resource) {
       selected = resource;
       draw();
     },
   };
+}
+
+/**
+ * A folded node of one resource becomes that resource, if its name is known.
+ * @param {Overview} overview
+ * @returns {Overview}
+ */
+export function withNames(overview) {
+  const names = new Map(overview.notable.map((it) => [it.node, it.name]));
+  const nodes = overview.nodes.map((node, at) => {
+    const own = node.counts.total === 1 && names.get(at);
+    return own ? { ...node, name: own, folded: false } : node;
+  });
+  return { ...overview, nodes };
 }
 
 /** @param {OverviewNode} node */
@@ -174,9 +196,15 @@ function content(node) {
       el("span", { class: "kind" }, shortType(node.type)),
     ];
   const place = node.name ? [" in ", name(node.name)] : [];
+  const phase = worst(node.counts);
+  // A bar does not tell one failure from a thousand.
+  const isUrgent = phase === "failed" || phase === "on_hold";
+  const how = isUrgent
+    ? el("span", { class: "badge" }, `${number(node.counts[phase])} ${plain(phase)}`)
+    : bar(node.counts);
   return [
     el("span", { class: "title" }, `${number(node.counts.total)} × `, shortType(node.type)),
-    el("span", { class: "kind" }, bar(node.counts), ...place),
+    el("span", { class: "kind" }, how, ...place),
   ];
 }
 

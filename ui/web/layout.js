@@ -5,12 +5,12 @@
 /** @typedef {{left: number, top: number}} Box */
 
 /** Pixels from one box to the next, at least and at most. */
-const [NARROW, WIDE] = [138, 214];
+const [NARROW, WIDE] = [132, 214];
 const GAP = 16;
 export const BOX_HEIGHT = 46;
 /** Between layers there is room for the lines. */
 const LAYER = BOX_HEIGHT + 34;
-const ROW = BOX_HEIGHT + 12;
+const ROW = BOX_HEIGHT + 24;
 
 /**
  * @param {Overview} overview
@@ -39,6 +39,34 @@ export function layout({ nodes, edges }, room) {
     shelf = Math.max(shelf, placed.height);
   }
   return { boxes, width, height: top + shelf };
+}
+
+/**
+ * Lines between boxes that go around all others: one that went behind a box would seem to end there.
+ * @param {{boxes: Box[], width: number}} laid
+ * @returns {(above: Box, below: Box) => string} a path of SVG
+ */
+export function ways({ boxes, width }) {
+  const tops = [...new Set(boxes.map((box) => box.top))].sort((a, b) => a - b);
+  const rows = tops.map((top) => ({ top, row: boxes.filter((box) => box.top === top) }));
+  return (above, below) => {
+    const end = below.left + width / 2;
+    let [x, y] = [above.left + width / 2, above.top + BOX_HEIGHT];
+    // Folded boxes may require each other.
+    if (below.top <= above.top) return `M${x} ${y - BOX_HEIGHT / 2}L${end} ${below.top + BOX_HEIGHT / 2}`;
+    const curve = (/** @type {number} */ left, /** @type {number} */ top) =>
+      `C${x} ${(y + top) / 2} ${left} ${(y + top) / 2} ${left} ${top}`;
+    let path = `M${x} ${y}`;
+    for (const { top, row } of rows) {
+      if (top <= y || top + BOX_HEIGHT >= below.top) continue;
+      let through = x + ((end - x) * (top + BOX_HEIGHT / 2 - y)) / (below.top - y);
+      const hit = row.find(({ left }) => through > left - GAP / 2 && through < left + width + GAP / 2);
+      if (hit) through = through < hit.left + width / 2 ? hit.left - GAP / 2 : hit.left + width + GAP / 2;
+      path += `${curve(through, top)}v${BOX_HEIGHT}`;
+      [x, y] = [through, top + BOX_HEIGHT];
+    }
+    return path + curve(end, below.top);
+  };
 }
 
 /**

@@ -7,6 +7,8 @@ import { repeat } from "./live.js";
 const PAUSE_MS = 1500;
 /** Characters that stay on the page. */
 const KEPT = 400_000;
+/** Colours, and the erasing of a line: written out, they would hide the words. */
+const FOR_TERMINALS = /\u001b\[[0-9;]*[mK]/g;
 
 /**
  * @param {{namespace: string, name: string}} stack
@@ -31,7 +33,7 @@ export function log(stack, resource, signal) {
     if (!told.text) return PAUSE_MS;
     const isAtEnd = text.scrollTop + text.clientHeight >= text.scrollHeight - 8;
     element.hidden = false;
-    text.append(el("span", {}, told.text));
+    text.append(el("span", {}, told.text.replace(FOR_TERMINALS, "").replace(/\r\n?/g, "\n")));
     while ((text.textContent?.length ?? 0) > KEPT && text.childNodes.length > 1) {
       text.firstChild?.remove();
       isLong = true;

@@ -36,10 +36,16 @@ const SIGNS = /** @type {Record<string, string>} */ ({
 });
 
 /**
- * How the status of a stack is shown.
+ * How the status of a stack is shown, and drift.
  * @type {Record<string, string>}
  */
-const STATUS = { converging: "in_flight", converged: "settled", deleting: "unwanted", deleted: "unwanted" };
+const STATUS = {
+  converging: "in_flight",
+  converged: "settled",
+  deleting: "unwanted",
+  deleted: "unwanted",
+  drifted: "on_hold",
+};
 
 /**
  * @param {string} kind a phase, or the status of a stack

@@ -2,12 +2,14 @@
 
 import { call } from "./api.js";
 import { el, put } from "./dom.js";
-import { graph } from "./graph.js";
+import { driftsIn, findDrifted } from "./drift.js";
+import { graph, withNames } from "./graph.js";
 import { repeat } from "./live.js";
+import { refusal } from "./notice.js";
 import { resourcePanel } from "./resource.js";
 import { toStack } from "./route.js";
 import { name, output } from "./words.js";
-import { whyStack } from "./why.js";
+import { explain, whyDrifted, whyStack } from "./why.js";
 
 /** @typedef {import("./types.js").Stack} Stack */
 /** @typedef {import("./types.js").Overview} Overview */
@@ -39,6 +41,10 @@ export function picture({ ref, stack, checked, signal }, place) {
   let drawnAt = 0;
   let took = 0;
   let explainedAt = 0;
+  /** @type {import("./types.js").Resource[]} */
+  let drifted = [];
+  /** How many the stack had when those were sought. */
+  let drifts = 0;
 
   const drawing = graph(ref, signal);
   const loading = el("p", { class: "hint" }, "Loading");
@@ -55,15 +61,18 @@ export function picture({ ref, stack, checked, signal }, place) {
     const now = stack();
     if (!now) return;
     const isDone = now.status === "converged";
+    // Those of the last change must not be shown for the next.
+    if (isDone) explained = null;
     const { failed, on_hold, in_flight } = now.counts;
     const isMoving = failed + on_hold === 0 && in_flight > 0 && now.status !== "paused";
-    const title = isDone ? "All is as declared" : isMoving ? "What happens now" : "Why it is not further";
+    const made = driftsIn(now) > 0 ? "Not all is as declared any more" : "All is as declared";
+    const title = isDone ? made : isMoving ? "What happens now" : "Why it is not further";
     const reasons = isDone
       ? outputs(now)
       : explained
         ? whyStack(now, explained, overview)
         : [el("p", { class: "hint" }, "Loading")];
-    put(why, el("h2", { id: "why" }, title), ...reasons);
+    put(why, el("h2", { id: "why", tabindex: "-1" }, title), ...reasons, ...whyDrifted(ref, drifted, drifts));
   }
 
   /** @param {string} resource */
@@ -108,7 +117,7 @@ export function picture({ ref, stack, checked, signal }, place) {
     if (now?.status === "deleted") return PAUSE_MS;
     // Of a large stack, the words are there before the picture.
     if (now && now.status !== "converged" && !open && Date.now() - explainedAt > PAUSE_MS) {
-      explained = await call("Stacks/Explain", { stack: ref }, signal);
+      explained = await explain(ref, overview, signal);
       explainedAt = Date.now();
       draw();
     }
@@ -118,7 +127,7 @@ export function picture({ ref, stack, checked, signal }, place) {
     ) {
       isDue = false;
       const began = Date.now();
-      overview = /** @type {Overview} */ (await call("Stacks/Overview", ref, signal));
+      overview = withNames(await call("Stacks/Overview", ref, signal));
       drawnAt = Date.now();
       // The picture of a million resources takes the member a while.
       took = drawnAt - began;
@@ -127,8 +136,14 @@ export function picture({ ref, stack, checked, signal }, place) {
       drawing.set(overview);
       draw();
     }
+    if (now && driftsIn(now) !== drifts) {
+      drifted = await findDrifted(ref, driftsIn(now), signal);
+      drifts = driftsIn(now);
+      drawing.mark(drifted.map((it) => it.name));
+      draw();
+    }
     return PICTURE_PAUSE_MS;
-  }).catch(() => (loading.hidden = true));
+  }).catch((error) => loading.replaceWith(refusal(error)));
 
   select(place.resource);
   return {
@@ -139,6 +154,8 @@ export function picture({ ref, stack, checked, signal }, place) {
     },
     happened(event) {
       isDue = true;
+      // As many as before may be others.
+      if (event.kind === "drifted") drifts = -1;
       open?.is.add(event);
     },
     move(next) {
@@ -148,7 +165,7 @@ export function picture({ ref, stack, checked, signal }, place) {
       const key = CSS.escape(before);
       const back = /** @type {HTMLElement | null} */ (element.querySelector(`li[data-key^="${key} "] a`));
       const heading = /** @type {HTMLElement | null} */ (side.querySelector("h2"));
-      (next.resource ? heading : back)?.focus({ preventScroll: innerWidth > 900 });
+      (next.resource ? heading : (back ?? heading))?.focus();
     },
   };
 }

@@ -2,6 +2,7 @@
 
 import { call, CallError, Code } from "./api.js";
 import { el, put } from "./dom.js";
+import { differencesOf, hasDrifted } from "./drift.js";
 import { history } from "./events.js";
 import { repeat } from "./live.js";
 import { log } from "./log.js";
@@ -17,6 +18,8 @@ import { chain, whyResource } from "./why.js";
 /** @typedef {import("./types.js").StackEvent} StackEvent */
 /** @typedef {{namespace: string, name: string}} Ref */
 
+/** Between two looks at whether something has happened to it. */
+const PAUSE_MS = 200;
 const MOVING_PAUSE_MS = 1000;
 const SETTLED_PAUSE_MS = 5000;
 /** Neighbours that are named at once; a hub has thousands. */
@@ -50,13 +53,18 @@ export function resourcePanel(stack, resource, differences, signal) {
   );
   events.load();
 
+  let dueAt = 0;
+  let hasHappened = false;
   repeat(signal, async () => {
+    if (!hasHappened && Date.now() < dueAt) return PAUSE_MS;
+    [hasHappened, dueAt] = [false, 0];
     /** @type {Resource} */
     const shown = await call("Resources/Show", { stack, name: resource, properties: true }, signal);
     const steps = shown.phase === "settled" ? [] : await chain(stack, resource, signal);
     put(top, ...about(shown), ...whyResource(stack, steps), resourceActions(stack, shown));
     put(rest, ...sides(shown, differences()), ...neighbours(stack, shown));
-    return shown.phase === "settled" ? SETTLED_PAUSE_MS : MOVING_PAUSE_MS;
+    dueAt = Date.now() + (shown.phase === "settled" ? SETTLED_PAUSE_MS : MOVING_PAUSE_MS);
+    return PAUSE_MS;
   }).catch((error) => {
     const isGone = error instanceof CallError && error.code === Code.NOT_FOUND;
     put(
@@ -72,7 +80,14 @@ export function resourcePanel(stack, resource, differences, signal) {
     put(rest);
   });
 
-  return { element, add: (/** @type {StackEvent} */ event) => events.add(event) };
+  return {
+    element,
+    /** @param {StackEvent} event */
+    add(event) {
+      hasHappened ||= event.resource === resource;
+      events.add(event);
+    },
+  };
 }
 
 /** @param {Resource} shown */
@@ -88,12 +103,12 @@ function about(shown) {
     ["Done by", shown.engine ? `member ${shown.engine}` : null],
     ["Host", shown.host ? el("code", { class: "short", title: shown.host }, shown.host) : null],
   ]);
-  const isOther = shown.phase === "settled" && shown.reason !== "";
+  const isOther = hasDrifted(shown);
   return [
     el(
       "p",
       { class: "line" },
-      badge(shown.phase, does),
+      isOther ? badge("drifted") : badge(shown.phase, does),
       el(
         "span",
         { class: "hint" },
@@ -101,7 +116,7 @@ function about(shown) {
       ),
     ),
     shown.description ? el("p", {}, shown.description) : null,
-    isOther ? el("p", { class: "why is-on_hold" }, shown.reason) : null,
+    shown.phase === "settled" && shown.reason ? el("p", { class: "why is-on_hold" }, shown.reason) : null,
     el(
       "dl",
       { class: "facts" },
@@ -120,26 +135,37 @@ function about(shown) {
 /**
  * What was declared and what there is, side by side.
  * @param {Resource} shown
- * @param {Difference[]} differences
+ * @param {Difference[]} checked what a look has found that was asked for on this page
  */
-function sides(shown, differences) {
+function sides(shown, checked) {
+  // The reason has the first difference only, and what was checked may be healed by now.
+  const differences = !hasDrifted(shown) ? [] : checked.length > 0 ? checked : differencesOf(shown);
+  const propertyOf = (/** @type {Difference} */ it) => it.path.split("/")[1];
+  const isKnown = shown.phase === "settled" && (!hasDrifted(shown) || differences.length > 0);
   /** @type {Record<string, unknown>} */
   const declared = shown.properties_json ? JSON.parse(shown.properties_json) : {};
   const found = new Map(shown.attributes.map((it) => [it.name, it.json]));
   const secrets = new Set(shown.attributes.filter((it) => it.sensitive).map((it) => it.name));
-  const names = [...new Set([...Object.keys(declared), ...found.keys()])];
+  const names = [...new Set([...differences.map(propertyOf), ...Object.keys(declared), ...found.keys()])];
   if (names.length === 0) return [];
-  const row = (/** @type {string} */ property) => {
-    const wanted = property in declared ? JSON.stringify(declared[property]) : "";
-    const drift = differences.find((it) => it.path === `/${property}` || it.path.startsWith(`/${property}/`));
-    const is = drift ? drift.found : (found.get(property) ?? "");
-    const differs = drift !== undefined || (wanted !== "" && is !== "" && !isSame(wanted, is));
+  const rows = (/** @type {string} */ property) => {
+    const own = differences.filter((it) => propertyOf(it) === property);
+    if (own.length > 0) return own.map(differing);
+    const is = found.get(property);
     return el(
       "tr",
-      { class: differs ? "differs" : null, "data-key": property },
-      el("th", { scope: "row" }, name(property), differs ? el("span", { class: "mark" }, "differs") : null),
-      el("td", {}, wanted === "" ? absent("not declared") : el("code", {}, value(wanted))),
-      el("td", {}, is === "" ? absent("not reported") : secret(is, secrets.has(property))),
+      { "data-key": property },
+      el("th", { scope: "row" }, name(property)),
+      el(
+        "td",
+        {},
+        property in declared ? secret(JSON.stringify(declared[property]), false) : absent("not declared"),
+      ),
+      el(
+        "td",
+        {},
+        is ? secret(is, secrets.has(property)) : absent(isKnown ? "no difference seen" : "not known"),
+      ),
     );
   };
   const head = ["Property", "Declared", "Found"].map((it) => el("th", { scope: "col" }, it));
@@ -152,7 +178,7 @@ function sides(shown, differences) {
         "table",
         { class: "sides" },
         el("thead", {}, el("tr", {}, ...head)),
-        el("tbody", {}, ...names.map(row)),
+        el("tbody", {}, ...names.flatMap(rows)),
       ),
     ),
   ];
@@ -161,12 +187,14 @@ function sides(shown, differences) {
 /** @param {string} why */
 const absent = (why) => el("span", { class: "absent" }, why);
 
-/**
- * A number may be declared as a text, and something masked says nothing.
- * @param {string} one
- * @param {string} other
- */
-const isSame = (one, other) => value(one) === value(other) || one.includes("***") || other.includes("***");
+/** @param {Difference} difference */
+const differing = ({ path, desired, found }) =>
+  el(
+    "tr",
+    { class: "differs", "data-key": path },
+    el("th", { scope: "row" }, name(path.slice(1)), el("span", { class: "mark" }, "differs")),
+    ...[desired, found].map((it) => el("td", {}, el("code", {}, value(it)))),
+  );
 
 /**
  * @param {Ref} stack

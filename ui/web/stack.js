@@ -1,10 +1,12 @@
 // One stack: what it is doing, what holds it up, and a page for each of its sides.
 
 import { call, CallError, change, Code, wordsOf } from "./api.js";
-import { actions } from "./actions.js";
+import { actions, isPaused } from "./actions.js";
 import { changeView } from "./change.js";
 import { el, put } from "./dom.js";
+import { driftsIn } from "./drift.js";
 import { eventsView } from "./events_view.js";
+import { insist } from "./live.js";
 import { notice, refusal } from "./notice.js";
 import { outputsView } from "./outputs.js";
 import { badge, bar, inWords } from "./phases.js";
@@ -14,7 +16,7 @@ import { revisionsView } from "./revisions.js";
 import { toStack } from "./route.js";
 import { may } from "./session.js";
 import { watch } from "./watch.js";
-import { count, done, name, plain, time } from "./words.js";
+import { count, done, name, number, plain, time } from "./words.js";
 
 /** @typedef {import("./types.js").Stack} Stack */
 /** @typedef {import("./types.js").StackEvent} StackEvent */
@@ -114,7 +116,9 @@ export function stackPage(first, signal) {
         { class: "title" },
         title,
         badge(stack.status),
-        el("div", { class: "buttons" }, ...actions(stack, check)),
+        stack.status !== "paused" && isPaused(stack) ? badge("paused") : null,
+        driftsIn(stack) > 0 ? badge("drifted", `${number(driftsIn(stack))} drifted`) : null,
+        el("div", { class: "buttons", "data-key": "actions" }, ...actions(stack, check)),
       ),
       stack.description.trim()
         ? el("p", { class: "description", title: stack.description }, stack.description)
@@ -239,14 +243,17 @@ export function stackPage(first, signal) {
   draw();
   open();
   watch(ref, signal, (told) => {
-    if (told.event) view?.is.happened?.(told.event);
+    const { event } = told;
+    if (event && checked && event.index > checked.index)
+      checked.drifts = checked.drifts.filter((it) => it.resource !== event.resource);
+    if (event) view?.is.happened?.(event);
     if (!told.stack) return;
     stack = { ...told.stack, description: told.stack.description || (stack?.description ?? "") };
     draw();
     view?.is.changed?.(stack);
     if (stack.revision !== asked && stack.status !== "deleted") {
       asked = stack.revision;
-      learnRevision().catch(() => {});
+      insist(signal, learnRevision).catch(() => {});
     }
   }).catch(lost);
   // What is told while a change goes on has no description.

@@ -3,6 +3,7 @@
 import { call } from "./api.js";
 import { authors } from "./authors.js";
 import { el, put } from "./dom.js";
+import { driftsIn } from "./drift.js";
 import { repeat } from "./live.js";
 import { refusal } from "./notice.js";
 import { badge, bar } from "./phases.js";
@@ -18,7 +19,7 @@ const PAGE = 1000;
 /** So that there is something to see at once. */
 const FIRST_PAGE = 100;
 const PAUSE_MS = 2000;
-/** Of more stacks than one page has, all are asked for this often, and those that are seen in between. */
+/** Of more stacks than one page has, all are asked for this often, and in between the newest and those that are seen. */
 const WHOLE_PAUSE_MS = 30_000;
 
 /** In the order in which they need somebody. */
@@ -72,7 +73,7 @@ export function stacksPage(signal) {
   );
   orders.value = asked.order || "status";
   const statuses = el("div", { class: "choices", role: "group", "aria-label": "Status" });
-  const state = el("div", { class: "state" });
+  const state = el("div", { class: "state", role: "status" });
   const canMake = may("operator") || (ownNamespaces() ?? []).some((it) => may("operator", it));
 
   const element = el(
@@ -138,7 +139,7 @@ export function stacksPage(signal) {
       el(
         "span",
         { class: "last" },
-        stack.reason && !isDone
+        stack.reason
           ? el(
               "span",
               { class: needs(stack) ? "reason is-failed" : "reason", title: stack.reason },
@@ -159,7 +160,7 @@ export function stacksPage(signal) {
 
   function draw() {
     const all = [...stacks.values()];
-    const q = asked.q.toLowerCase();
+    const q = asked.q.trim().toLowerCase();
     const fits = (/** @type {Stack} */ stack) =>
       (!asked.namespace || stack.namespace === asked.namespace) &&
       (!q ||
@@ -207,9 +208,8 @@ export function stacksPage(signal) {
    * @param {number} chosen
    */
   function said(all, chosen) {
-    if (!isWhole)
-      return el("p", { class: "hint", role: "status" }, all ? `${count(all, "stack")} so far` : "Loading");
-    if (chosen > 0) return null;
+    if (!isWhole) return el("p", { class: "hint" }, all ? `${count(all, "stack")} so far` : "Loading");
+    if (chosen > 0) return el("p", { class: "unseen" }, count(chosen, "stack"));
     if (all > 0)
       return el(
         "p",
@@ -255,12 +255,19 @@ export function stacksPage(signal) {
   async function refresh() {
     if (stacks.size <= PAGE || Date.now() - wholeAt > WHOLE_PAUSE_MS) await all();
     else {
-      const names = [...new Set(list.seen().map((stack) => stack.name))];
+      const seen = list.seen();
+      const names = [...new Set(seen.map((stack) => stack.name))];
       const page = await call("Stacks/List", { all_namespaces: true, names }, signal);
-      for (const stack of page.stacks) stacks.set(stack.id, stack);
+      const newest = await call(
+        "Stacks/List",
+        { all_namespaces: true, newest_first: true, page_size: FIRST_PAGE },
+        signal,
+      );
+      if (!page.next_page_token) for (const stack of seen) stacks.delete(stack.id);
+      for (const stack of [...page.stacks, ...newest.stacks]) stacks.set(stack.id, stack);
     }
     draw();
-    const newest = Math.max(0, ...[...stacks.values()].map((stack) => stack.action_ms));
+    const newest = [...stacks.values()].reduce((ms, stack) => Math.max(ms, stack.action_ms), 0);
     if (newest > changedMs && (await changes.refresh(stacks.size))) draw();
     changedMs = newest;
     return PAUSE_MS;
@@ -275,8 +282,8 @@ export function stacksPage(signal) {
  * Whether something in it does not go on by itself, though the rest may.
  * @param {Stack} stack
  */
-const needs = ({ status, stuck, counts }) =>
-  status === "failed" || stuck || counts.failed + counts.on_hold > 0;
+const needs = ({ status, stuck, counts, reason }) =>
+  status === "failed" || stuck || counts.failed + counts.on_hold + driftsIn({ reason }) > 0;
 
 /** @param {AuditEntry | undefined} change */
 const by = (change) => (change?.by ? [" by ", name(change.by, "by")] : []);

@@ -1,6 +1,6 @@
 // Why something is not further than it is, with a way to whatever holds it up.
 
-import { call } from "./api.js";
+import { call, CallError, Code } from "./api.js";
 import { el } from "./dom.js";
 import { MEANING, PHASES, sign, worst } from "./phases.js";
 import { toResource, toStack } from "./route.js";
@@ -15,8 +15,60 @@ import { count, name, number, plain } from "./words.js";
 
 /** Steps to what is behind it all. */
 const DEPTH = 12;
+/** So many of them are told one by one. */
+const UNABRIDGED = 4;
 /** Of one phase that are named at once. */
 const NAMED = 8;
+
+/** Resources that are asked about one by one. */
+const ASKED = 3;
+
+/**
+ * The member explains a stack by its first thousand resources. What needs somebody among the others is asked about by name.
+ * @param {Ref} stack
+ * @param {Overview | null} overview
+ * @param {AbortSignal} signal
+ */
+export async function explain(stack, overview, signal) {
+  /** @type {Explanation} */
+  const all = await call("Stacks/Explain", { stack }, signal);
+  const urgent = (overview?.notable ?? []).filter((it) => it.phase === "failed" || it.phase === "on_hold");
+  for (const { name: resource } of urgent.slice(0, ASKED).reverse()) {
+    if (all.blockers.includes(resource)) continue;
+    const own = await explainResource(stack, resource, signal);
+    if (!own) continue;
+    all.reasons.splice(all.reasons.length - all.blockers.length, 0, own.reasons[0] ?? "");
+    all.blockers.unshift(resource);
+  }
+  return all;
+}
+
+/**
+ * @param {Ref} stack
+ * @param {string} resource
+ * @param {AbortSignal} signal
+ * @returns {Promise<Explanation | null>} nothing, if it has gone since it was named
+ */
+const explainResource = (stack, resource, signal) =>
+  call("Stacks/Explain", { stack, resource }, signal).catch((error) => {
+    if (error instanceof CallError && error.code === Code.NOT_FOUND) return null;
+    throw error;
+  });
+
+/**
+ * @param {Ref} stack
+ * @param {import("./types.js").Resource[]} found
+ * @param {number} many have drifted
+ */
+export function whyDrifted(stack, found, many) {
+  const named = found.slice(0, NAMED).map((it) => reasonOf(stack, it.name, "drifted", it.reason));
+  const events = el("a", { href: toStack(stack, "events") }, "the events");
+  return [
+    named.length > 0 && el("ul", { class: "reasons" }, ...named),
+    many > named.length &&
+      el("p", { class: "others" }, `Of all ${number(many)} that have drifted, `, events, " tell."),
+  ];
+}
 
 /**
  * What holds a stack up: first in words, then by name.
@@ -35,10 +87,15 @@ export function whyStack(stack, explained, overview) {
       why: withoutName(explained.reasons[first + at] ?? "", resource),
     }))
     .filter((it) => !overview || !follows(overview, it.resource));
-  // What only names those that follow says nothing more.
-  const isNamed = (/** @type {string} */ part) => told.some((it) => part.endsWith(`: ${it.resource}`));
-  const whole = explained.reasons.slice(0, first).filter((reason) => !reason.split("; ").every(isNamed));
+  // What only names or counts those that follow says nothing more.
   const isTold = new Set(told.map((it) => it.resource));
+  const isNamed = (/** @type {string} */ part) =>
+    /^\d+ (failed$|drifted)/.test(part) ||
+    part
+      .split(": ")[1]
+      ?.split(", ")
+      .every((it) => isTold.has(it));
+  const whole = explained.reasons.slice(0, first).filter((reason) => !reason.split("; ").every(isNamed));
   const others = PHASES.filter((phase) => phase !== "settled" && stack.counts[phase] > 0).map((phase) => {
     const named = (overview?.notable ?? []).filter((it) => it.phase === phase && !isTold.has(it.name));
     const left = stack.counts[phase] - told.filter((it) => it.phase === phase).length;
@@ -52,17 +109,20 @@ export function whyStack(stack, explained, overview) {
       ...told.map((it) => reasonOf(stack, it.resource, it.phase, it.why, heldUp(overview, it.resource))),
     ),
     ...others
-      .filter((it) => it.left > 0 && it.named.length > 0)
+      .filter((it) => it.left > 0)
       .map(({ phase, named, left }) =>
         el(
           "p",
           { class: "others", "data-key": phase },
           sign(phase),
-          `${number(left)} more ${plain(phase)} (${MEANING[phase]}): `,
-          ...named
-            .slice(0, NAMED)
-            .flatMap((it) => [el("a", { href: toResource(stack, it.name) }, name(it.name)), " "]),
-          left > NAMED ? el("a", { href: `${toStack(stack, "resources")}?phase=${phase}` }, "all") : null,
+          `${number(left)}${left < stack.counts[phase] ? " more" : ""} ${plain(phase)} (${MEANING[phase]}): `,
+          ...links(
+            stack,
+            named.slice(0, NAMED).map((it) => it.name),
+          ),
+          ...(left > Math.min(NAMED, named.length)
+            ? [" … ", el("a", { href: `${toStack(stack, "resources")}?phase=${phase}` }, "show all")]
+            : []),
         ),
       ),
   ];
@@ -71,7 +131,7 @@ export function whyStack(stack, explained, overview) {
 /**
  * @param {Ref} stack
  * @param {string} resource
- * @param {Phase} phase
+ * @param {Phase | "drifted"} phase
  * @param {string} why
  * @param {number} [holds] how many others wait for it
  */
@@ -95,14 +155,20 @@ function reasonOf(stack, resource, phase, why, holds = 0) {
 }
 
 /**
+ * @param {Ref} stack
+ * @param {string[]} resources
+ */
+const links = (stack, resources) =>
+  resources.flatMap((it, at) => [at > 0 && ", ", el("a", { href: toResource(stack, it) }, name(it))]);
+
+/**
  * Whether a resource merely waits for others that the graph shows.
  * @param {Overview} overview
  * @param {string} resource
  */
-function follows({ nodes, edges }, resource) {
-  const at = nodes.findIndex((node) => !node.folded && node.name === resource);
-  const waits = at >= 0 && nodes[at].counts.waiting > 0;
-  return waits && edges.some(({ from, to }) => from === at && worst(nodes[to].counts) !== "settled");
+function follows({ nodes, edges, notable }, resource) {
+  const at = notable.find((it) => it.name === resource && it.phase === "waiting")?.node;
+  return edges.some(({ from, to }) => from === at && worst(nodes[to].counts) !== "settled");
 }
 
 /**
@@ -140,14 +206,21 @@ export async function chain(stack, resource, signal) {
   const steps = [];
   let next = resource;
   while (next && steps.length < DEPTH && !steps.some((step) => step.name === next)) {
-    /** @type {Explanation} */
-    const told = await call("Stacks/Explain", { stack, resource: next }, signal);
+    const told = await explainResource(stack, next, signal);
+    if (!told) break;
     const [blocker = "", ...others] = told.blockers;
     const rest = others.length > 0 ? ` and ${count(others.length, "other")}` : "";
     const why =
       blocker && told.status === "waiting" ? `waits for ${blocker}${rest}` : (told.reasons[0] ?? "");
-    steps.push({ name: next, phase: /** @type {Phase} */ (told.status), why, others });
-    next = blocker;
+    // Of a long way the middle is left out, not the cause: the member has followed it further.
+    const last = told.reasons
+      .slice(1)
+      .filter((it) => !it.startsWith("what it replaces"))
+      .at(-1);
+    const far = (blocker && steps.length >= UNABRIDGED && last?.split(": ")[0]) || blocker;
+    const through = far === blocker ? "" : `, and through others for ${far}`;
+    steps.push({ name: next, phase: /** @type {Phase} */ (told.status), why: why + through, others });
+    next = far;
   }
   return steps;
 }
@@ -161,12 +234,7 @@ export function whyResource(stack, steps) {
   if (!own || own.phase === "settled") return [];
   const others =
     own.others.length > 0
-      ? el(
-          "p",
-          { class: "others" },
-          "It also waits for ",
-          ...own.others.flatMap((it) => [el("a", { href: toResource(stack, it) }, name(it)), " "]),
-        )
+      ? el("p", { class: "others" }, "It also waits for ", ...links(stack, own.others))
       : null;
   return [
     el(
