@@ -189,7 +189,7 @@ pub(crate) fn text_of(text: &Text) -> Result<SourceText<'_>, Box<v1::Problem>> {
 }
 
 /// UTF-16, which some editors save as "Unicode", as UTF-8; anything else as it is.
-fn as_utf8(data: Bytes) -> Bytes {
+pub(crate) fn as_utf8(data: Bytes) -> Bytes {
     let pair = |bytes: &[u8]| [bytes[0], bytes[1]];
     let read: Option<fn([u8; 2]) -> u16> = match *data {
         [0xff, 0xfe, ..] => Some(u16::from_le_bytes),

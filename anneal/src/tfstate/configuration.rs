@@ -8,7 +8,9 @@ use std::path::{Path, PathBuf};
 use anneal_terraform::language::{self, Block, Body, literal};
 use serde_json::{Map, Value as Json};
 
+use super::overrides;
 use super::variables::{Values, known};
+use crate::submission::as_utf8;
 
 /// The versions that Terraform has chosen.
 const LOCK: &str = ".terraform.lock.hcl";
@@ -108,7 +110,7 @@ impl Configuration {
     ) {
         let bodies = self.files(dir);
         let values = match path.is_empty() {
-            true => known(dir, &bodies),
+            true => known(dir, &bodies, &mut self.notes),
             false => Values::new(),
         };
         for block in bodies.iter().flat_map(|body| &body.blocks) {
@@ -160,7 +162,7 @@ impl Configuration {
     fn files(&mut self, dir: &Path) -> Vec<Body> {
         let entries = fs::read_dir(dir).into_iter().flatten().flatten();
         let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
-        paths.sort();
+        paths.sort_by_key(|path| (overrides::is_override(path), path.clone()));
         let mut bodies = Vec::new();
         for path in paths {
             let name = path.file_name().and_then(|name| name.to_str());
@@ -172,21 +174,30 @@ impl Configuration {
             if !(name.ends_with(".tf") || name.ends_with(".tofu")) {
                 continue;
             }
-            let text = fs::read_to_string(&path).map_err(|error| error.to_string());
-            match text.and_then(|text| language::read(&text)) {
+            match read_text(&path).and_then(|text| language::read(&text)) {
                 Ok(body) => {
                     self.files += 1;
-                    bodies.push(body);
+                    match overrides::is_override(&path) {
+                        true => overrides::merge(&mut bodies, body),
+                        false => bodies.push(body),
+                    }
                 }
-                Err(why) => {
-                    let note =
-                        format!("{} can't be read, and is left aside: {why}", path.display());
-                    self.notes.push(note);
-                }
+                Err(why) => self.notes.push(left_aside(&path, &why)),
             }
         }
         bodies
     }
+}
+
+/// The text of a file, also as Windows saves it.
+pub(super) fn read_text(path: &Path) -> Result<String, String> {
+    let bytes = as_utf8(fs::read(path).map_err(|error| error.to_string())?.into());
+    let text = str::from_utf8(&bytes).map_err(|error| error.to_string())?;
+    Ok(text.trim_start_matches('\u{feff}').to_owned())
+}
+
+pub(super) fn left_aside(path: &Path, why: &str) -> String {
+    format!("{} can't be read, and is left aside: {why}", path.display())
 }
 
 /// Where Terraform has put modules, by path.
@@ -334,6 +345,15 @@ output "ip" { value = aws_vpc.main.id }
             "in/a.tf",
             "resource \"aws_vpc\" \"main\" {\n  cidr_block = 1\n  lifecycle { prevent_destroy = true }\n}",
         );
+        write(
+            "a_override.tf",
+            "provider \"aws\" {\n  alias = \"west\"\n  zone = \"z\"\n}",
+        );
+        write(
+            "in/override.tf",
+            "resource \"aws_vpc\" \"main\" {\n  lifecycle { ignore_changes = [tags] }\n}",
+        );
+        write("terraform.tfvars", "place = {");
         write("broken.tf", "resource {");
         let read = Configuration::read(dir.path());
         let vpc = read
@@ -354,7 +374,9 @@ output "ip" { value = aws_vpc.main.id }
             read.version("registry.terraform.io/hashicorp/aws"),
             Some("5.1.0")
         );
-        assert_eq!((read.files, read.notes.len()), (3, 1));
+        assert_eq!((read.files, read.notes.len()), (5, 2));
+        assert!(vpc.ignored.contains("tags"));
+        assert_eq!(read.provider("aws.west").expect("one").config["zone"], "z");
     }
 
     #[test]
@@ -389,7 +411,9 @@ resource "aws_service" "a" {
 "#,
         );
         write("terraform.tfvars", "region = \"b\"\nkey = \"k\"\n");
-        write("x.auto.tfvars", "region = \"c\"\n");
+        let wide = "\u{feff}region = \"c\"\r\n".encode_utf16();
+        let wide: Vec<u8> = wide.flat_map(u16::to_le_bytes).collect();
+        fs::write(dir.path().join("x.auto.tfvars"), wide).expect("a file");
         let read = Configuration::read(dir.path());
         let aws = read.provider("aws").expect("a provider");
         assert_eq!(aws.config["region"], "c");

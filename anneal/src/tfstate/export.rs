@@ -42,8 +42,7 @@ pub(crate) fn state(
             left_out.push(name.clone());
             continue;
         }
-        // A data source is asked again by whoever plans.
-        if type_name.starts_with("data.") {
+        if stack.only_reads(name, type_name) {
             continue;
         }
         let known: Option<Known> = serde_json::from_value(resource["resource_data"].clone()).ok();
@@ -73,16 +72,20 @@ pub(crate) fn state(
     let mut state = kept.follow(stack.lineage());
     for output in outputs {
         let value: Json = serde_json::from_str(&output.json).unwrap_or_default();
-        let is_known = state.outputs.contains_key(&output.name);
-        if !is_known && output.error.is_empty() && !value.is_null() {
-            let output_kind = kind(&value);
-            let known = Output {
-                value,
-                kind: output_kind,
-                sensitive: output.hidden,
-            };
-            state.outputs.insert(output.name, known);
+        if !output.error.is_empty() || value.is_null() {
+            continue;
         }
+        let before = state.outputs.get(&output.name);
+        // Whether many values are a list, a set or a tuple, only the configuration knows.
+        let alike = before.filter(|before| kind(&before.value) == kind(&value));
+        let now = Output {
+            kind: alike.map_or_else(|| kind(&value), |before| before.kind.clone()),
+            sensitive: before.map_or(output.hidden, |before| {
+                before.sensitive || (output.hidden && before.value != value)
+            }),
+            value,
+        };
+        state.outputs.insert(output.name, now);
     }
     for resource in resources {
         let is_it = |it: &&mut Resource| {
@@ -169,6 +172,11 @@ impl<'a> Stack<'a> {
 
     fn declared(&self, name: &str) -> &Json {
         &self.template["resources"][name]
+    }
+
+    /// Whether the object is somebody else's: in a state, Terraform would take it for its own, and delete it.
+    fn only_reads(&self, name: &str, type_name: &str) -> bool {
+        type_name.starts_with("data.") || !self.declared(name)["external_id"].is_null()
     }
 
     /// By what Terraform knew it, or would.
@@ -259,7 +267,7 @@ impl<'a> Stack<'a> {
         found.remove(name);
         let addresses = found.iter().filter_map(|name| {
             let type_name = self.resources.get(name)?["type"].as_str()?;
-            let is_theirs = !type_name.contains("::") && !type_name.starts_with("data.");
+            let is_theirs = !type_name.contains("::") && !self.only_reads(name, type_name);
             is_theirs.then(|| {
                 let parts = self.parts(name, type_name);
                 let resource = Resource {

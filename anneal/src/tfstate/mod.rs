@@ -6,6 +6,7 @@ pub(crate) mod configuration;
 pub(crate) mod export;
 mod names;
 mod object;
+mod overrides;
 mod properties;
 mod provider_config;
 mod providers;

@@ -46,6 +46,8 @@ pub(crate) struct Object {
     pub(super) said: BTreeMap<String, Extent>,
     /// Those of them that may be the provider's own doing.
     pub(super) doubtful: BTreeSet<String>,
+    /// Arguments of its configuration that no state ever has.
+    pub(super) write_only: Vec<String>,
 }
 
 /// What a state file has.
@@ -167,6 +169,15 @@ async fn object(
         let attribute = schema.block.attributes.get(name);
         !(ignored.contains(name) && attribute.is_some_and(|it| it.computed && !it.required))
     });
+    let is_write_only = |name: &&String| {
+        schema
+            .block
+            .attributes
+            .get(*name)
+            .is_some_and(|it| it.write_only)
+    };
+    let arguments = configured.iter().flat_map(|it| &it.arguments);
+    let write_only = arguments.filter(is_write_only).cloned().collect();
     Ok(Object {
         name,
         address,
@@ -188,6 +199,7 @@ async fn object(
             .collect(),
         said,
         doubtful,
+        write_only,
     })
 }
 
@@ -287,7 +299,7 @@ impl Object {
     pub(crate) fn say_all(&mut self) -> bool {
         let block = &self.schema.block;
         let names = block.attributes.keys().chain(block.blocks.keys());
-        let names = names.filter(|name| !self.said.contains_key(*name));
+        let names = names.filter(|name| *name != "id" && !self.said.contains_key(*name));
         let names = names.filter(|name| self.values.get(*name).is_some_and(|it| !says_nothing(it)));
         let names: Vec<String> = names.cloned().collect();
         self.say(&names)

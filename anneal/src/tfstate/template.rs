@@ -95,7 +95,9 @@ pub(crate) fn template(
             refers: &refers,
             secrets: std::mem::take(&mut written.secrets),
         };
-        properties.push(said_properties(object, &mut saying));
+        let mut said = ask_for_write_only(object, &mut parameters);
+        said.append(&mut said_properties(object, &mut saying));
+        properties.push(said);
         written.secrets = saying.secrets;
         referred.push(whom.take());
     }
@@ -142,6 +144,19 @@ pub(crate) fn template(
         });
     written.text = lines.collect();
     Ok(written)
+}
+
+/// Properties whose values only a person has, each from a parameter that is declared here.
+fn ask_for_write_only(object: &Object, parameters: &mut Map<String, Json>) -> Map<String, Json> {
+    let ask = |name: &String| {
+        let parameter = format!("{}_{name}", object.name);
+        let mut declared = declared(&Json::Null);
+        declared["description"] =
+            format!("{name} of {}, which no state has", object.address).into();
+        parameters.insert(parameter.clone(), declared);
+        (name.clone(), json!({ "get_param": parameter }))
+    };
+    object.write_only.iter().map(ask).collect()
 }
 
 /// The properties of one, those last that nobody may have asked for.

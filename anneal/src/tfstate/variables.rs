@@ -7,6 +7,8 @@ use std::path::Path;
 use anneal_terraform::language::{self, Body, literal};
 use serde_json::{Map, Value as Json};
 
+use super::configuration::{left_aside, read_text};
+
 /// What stands for an expression, by that.
 pub(super) type Values = BTreeMap<String, Valued>;
 
@@ -21,9 +23,9 @@ pub(super) struct Valued {
 }
 
 /// The values of variables and locals that are written out.
-pub(super) fn known(dir: &Path, bodies: &[Body]) -> Values {
+pub(super) fn known(dir: &Path, bodies: &[Body], notes: &mut Vec<String>) -> Values {
     let mut values = Values::new();
-    let given = given(dir);
+    let given = given(dir, notes);
     for block in bodies.iter().flat_map(|body| &body.blocks) {
         let arguments = &block.body.arguments;
         match (block.kind.as_str(), block.labels.as_slice()) {
@@ -62,7 +64,7 @@ pub(super) fn known(dir: &Path, bodies: &[Body]) -> Values {
 }
 
 /// What files give variables without being named, the later ones counting more.
-fn given(dir: &Path) -> BTreeMap<String, Json> {
+fn given(dir: &Path, notes: &mut Vec<String>) -> BTreeMap<String, Json> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
     let mut names: Vec<String> = names
@@ -71,16 +73,23 @@ fn given(dir: &Path) -> BTreeMap<String, Json> {
     names.sort();
     let usual = ["terraform.tfvars", "terraform.tfvars.json"].map(str::to_owned);
     let mut given = BTreeMap::new();
-    for name in usual.into_iter().chain(names) {
-        let text = fs::read_to_string(dir.join(&name)).unwrap_or_default();
-        if name.ends_with(".json") {
-            let values: Map<String, Json> = serde_json::from_str(&text).unwrap_or_default();
-            given.extend(values);
-        } else {
-            let values = language::read(&text).unwrap_or_default().arguments;
-            let values = values.into_iter();
-            given.extend(values.filter_map(|(name, it)| Some((name, literal(&it)?))));
+    let paths = usual.into_iter().chain(names).map(|name| dir.join(name));
+    for path in paths.filter(|path| path.exists()) {
+        match values_in(&path) {
+            Ok(values) => given.extend(values),
+            Err(why) => notes.push(left_aside(&path, &why)),
         }
     }
     given
+}
+
+fn values_in(path: &Path) -> Result<Map<String, Json>, String> {
+    let text = read_text(path)?;
+    if path.extension().is_some_and(|it| it == "json") {
+        return serde_json::from_str(&text).map_err(|error| error.to_string());
+    }
+    let values = language::read(&text)?.arguments.into_iter();
+    Ok(values
+        .filter_map(|(name, it)| Some((name, literal(&it)?)))
+        .collect())
 }

@@ -103,7 +103,10 @@ impl Request<'_> {
             if !previewed.is_clean() && !self.accept_changes {
                 return Err(Failure::refused_with(
                     "nothing was taken over: it would not stay as it is",
-                    "apply or take back what Terraform still has to change, or say --accept-changes to have these made",
+                    match configuration.files {
+                        0 => "name the directory of its .tf files with --configuration: they may say more, such as default_tags. Or say --accept-changes to have these made",
+                        _ => "apply or take back what Terraform still has to change, or say --accept-changes to have these made",
+                    },
                 ));
             }
             let usual = PathBuf::from(format!("{}.yaml", self.stack));
@@ -205,6 +208,7 @@ impl Request<'_> {
         configuration: &Configuration,
     ) -> Outcome<(Written, Previewed)> {
         let mut round = 1;
+        let mut last = None;
         loop {
             let written = template(all, state, configuration)?;
             let (submission, more) = self.submission(call, all, &written)?;
@@ -214,7 +218,11 @@ impl Request<'_> {
             let previewed = match previewed {
                 Ok(previewed) => previewed,
                 Err(error) if !is_last && mend(all, error.problems()) => continue,
-                Err(error) => return Err(with_sources(error, &sources(&written))),
+                // Saying more has only made it worse: the preview before tells what is really wrong.
+                Err(error) => {
+                    let last = last.filter(|_| !error.problems().is_empty());
+                    return last.ok_or_else(|| with_sources(error, &sources(&written)));
+                }
             };
             let mut more = false;
             for resource in &previewed.resources {
@@ -229,6 +237,7 @@ impl Request<'_> {
                 warn(&previewed.summary.warnings, &sources(&written));
                 return Ok((written, previewed));
             }
+            last = Some((written, previewed));
         }
     }
 

@@ -55,7 +55,9 @@ pub(super) fn export(exported: &[u8], outputs: Vec<v1::Output>, to: &Path) -> Ou
             to.display()
         ));
         output::note(&format!(
-            "note: where Terraform keeps the state elsewhere (a backend), it takes this one by: terraform state push {}",
+            "note: where Terraform keeps the state elsewhere (a backend), it takes this one by: terraform state push {}{}",
+            // A file that follows no other has a lineage of its own.
+            if follows { "" } else { "-force " },
             to.display()
         ));
     }

@@ -337,3 +337,51 @@ fn a_template_has_no_secret_of_a_provider_and_leaves_alone_what_terraform_does()
     );
     assert!(template.contains("drift: report"), "{template}");
 }
+
+#[test]
+fn an_export_has_the_outputs_of_today_and_no_object_of_others() {
+    let stage = Stage::new(1);
+    stage.as_terraform_has_them();
+    let theirs = &stage.state("made.tfstate")["resources"][0]["instances"][0]["attributes"]["id"];
+    for value in [1, 2] {
+        stage.up(&format!(
+            "  own: {{ type: rehearsal_thing, properties: {{ name: own, value: {value}, password: {SECRET} }} }}\n  theirs: {{ type: rehearsal_thing, external_id: {theirs} }}\noutputs:\n  value: {{ value: {{ get_attr: [own, value] }} }}\n"
+        ));
+        let export = [
+            "stack",
+            "export",
+            "stack",
+            "--show-secrets",
+            "--tfstate",
+            "out.tfstate",
+        ];
+        stage.anneal().ok(&export);
+        let state = stage.state("out.tfstate");
+        assert_eq!(state["outputs"]["value"]["value"], value);
+        assert_eq!(state["resources"].as_array().map(Vec::len), Some(1));
+        assert!(!state.to_string().contains(SECRET), "it is write-only");
+    }
+}
+
+#[test]
+fn a_write_only_argument_is_asked_for() {
+    let stage = Stage::new(1);
+    stage.as_terraform_has_them();
+    let first = "resource \"rehearsal_thing\" \"first\" {\n  password = var.password\n}\n";
+    stage.configure(&(stage.read("main.tf") + first));
+    let import = ["stack", "import", "moved", "--tfstate", "terraform.tfstate"];
+    let refused = stage.anneal().run(&import).err;
+    assert!(refused.contains("first_password"), "{refused}");
+    let given = [
+        "-p",
+        "first_password=four",
+        "--accept-changes",
+        "--wait=90s",
+    ];
+    stage.anneal().ok(&[&import[..], &given].concat());
+    assert!(
+        stage
+            .read("moved.yaml")
+            .contains("get_param: first_password")
+    );
+}
