@@ -176,6 +176,7 @@ async fn called(call: &Call, stack: &Stack, own: &str) -> Result<v1::Resource, F
         name: name.clone(),
         // An event tells them.
         properties: !call.name("event").is_empty(),
+        desired: false,
     };
     let found = match call.member.resources().show(request).await {
         // How it stands for others, only a list tells.

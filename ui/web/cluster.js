@@ -20,6 +20,8 @@ import { count, number, plain, time } from "./words.js";
 const PAUSE_MS = 2000;
 /** Entries that a member may be behind while it works as it should. */
 const LAG = 1000;
+/** The member tells what it knows itself: this page is needed most when there is no leader to ask. */
+const LOCAL = { local: true };
 
 /** @param {AbortSignal} signal */
 export function clusterPage(signal) {
@@ -28,15 +30,16 @@ export function clusterPage(signal) {
   const work = el("section", { class: "panel", "aria-labelledby": "work" });
   const asked = audit(signal);
   const element = el("div", { class: "page" }, head, now, work, asked.element);
+  let index = 0;
 
   repeat(signal, async () => {
     const [status, { members }, { engines }, activity] =
       /** @type {[ClusterStatus, {members: Member[]}, {engines: Engine[]}, Activity]} */ (
         await Promise.all([
-          call("Cluster/Status", {}, signal),
-          call("Cluster/Members", {}, signal),
-          call("Cluster/Engines", {}, signal),
-          call("Cluster/Activity", {}, signal),
+          call("Cluster/Status", LOCAL, signal),
+          call("Cluster/Members", LOCAL, signal),
+          call("Cluster/Engines", LOCAL, signal),
+          call("Cluster/Activity", LOCAL, signal),
         ])
       );
     put(
@@ -46,9 +49,14 @@ export function clusterPage(signal) {
       el("div", { class: "beside" }, memberTable(status, members), engineTable(engines)),
     );
     put(work, el("h2", { id: "work" }, "Work"), ...rates(activity));
-    await asked.refresh(status.last_log_index);
+    index = status.last_log_index;
     return PAUSE_MS;
   }).catch((error) => put(now, refusal(error)));
+  // This needs a leader, and must not hold up the rest.
+  repeat(signal, async () => {
+    await asked.refresh(index);
+    return PAUSE_MS;
+  }).catch((error) => put(asked.element, refusal(error)));
   return { title: "Cluster", element };
 }
 
@@ -82,9 +90,12 @@ function summary(status, members) {
     status.alarms.length > 0 ? count(status.alarms.length, "alarm") : "",
     status.healthy ? "" : "this member has not caught up yet",
   ].filter(Boolean);
-  const words = status.leader
+  // A leader that has lost its quorum may not know yet.
+  const voters = members.filter((it) => it.reachable && it.role !== "learner").length;
+  const isLed = status.leader !== 0 && 2 * voters > status.voters;
+  const words = isLed
     ? troubles.join(", ") || "All is well"
-    : "No leader is known: nothing can be changed until the members have chosen one";
+    : "No leader is known: nothing can be changed until more than half of the voters have chosen one";
   const pause = () =>
     ask({
       title: "Pause the whole cluster?",
@@ -103,7 +114,7 @@ function summary(status, members) {
     el(
       "div",
       { class: "title" },
-      el("p", { class: "big" }, sign(isWell ? "settled" : status.leader ? "on_hold" : "failed"), words),
+      el("p", { class: "big" }, sign(isWell ? "settled" : isLed ? "on_hold" : "failed"), words),
       may("admin")
         ? el(
             "div",

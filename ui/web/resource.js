@@ -58,8 +58,9 @@ export function resourcePanel(stack, resource, differences, signal) {
   repeat(signal, async () => {
     if (!hasHappened && Date.now() < dueAt) return PAUSE_MS;
     [hasHappened, dueAt] = [false, 0];
+    const request = { stack, name: resource, properties: true, desired: true };
     /** @type {Resource} */
-    const shown = await call("Resources/Show", { stack, name: resource, properties: true }, signal);
+    const shown = await call("Resources/Show", request, signal);
     const steps = shown.phase === "settled" ? [] : await chain(stack, resource, signal);
     put(top, ...about(shown), ...whyResource(stack, steps), resourceActions(stack, shown));
     put(rest, ...sides(shown, differences()), ...neighbours(stack, shown));
@@ -159,7 +160,11 @@ function sides(shown, checked) {
       el(
         "td",
         {},
-        property in declared ? secret(JSON.stringify(declared[property]), false) : absent("not declared"),
+        !(property in declared)
+          ? absent("not declared")
+          : declared[property] === null && shown.phase === "waiting"
+            ? absent("not known yet")
+            : secret(JSON.stringify(declared[property]), false),
       ),
       el(
         "td",

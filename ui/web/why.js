@@ -24,7 +24,7 @@ const NAMED = 8;
 const ASKED = 3;
 
 /**
- * The member explains a stack by its first thousand resources. What needs somebody among the others is asked about by name.
+ * The member explains a stack by its first thousand resources and failures. What needs somebody among the others is asked about by name.
  * @param {Ref} stack
  * @param {Overview | null} overview
  * @param {AbortSignal} signal

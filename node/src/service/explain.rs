@@ -11,7 +11,7 @@ use tonic::Status;
 
 use super::{
     resource::{declared_only, join, words_about},
-    stack::reason,
+    stack::{reason, worth_a_look},
     stacks::no_stack,
     status::{refused, storage},
     wait::{in_words, told},
@@ -20,8 +20,6 @@ use crate::replica::{Replica, Rows};
 
 /// Resources that an explanation names.
 const NAMED: usize = 10;
-/// Resources looked at to find those that say most.
-const LOOKED_AT: usize = 1000;
 /// How deep what is waited for is followed.
 const DEPTH: usize = 64;
 
@@ -83,9 +81,7 @@ fn explain_stack(state: &StateMachine, stack: StackId, now_ms: u64) -> Option<Ex
     if !whole.is_empty() {
         reasons.push(whole);
     }
-    let mut found: Vec<(u8, String, String, ResourceId)> = state
-        .resources_after(stack, None)
-        .take(LOOKED_AT)
+    let mut found: Vec<(u8, String, String, ResourceId)> = worth_a_look(state, stack)
         .filter_map(|id| {
             let resource = state.resource(id)?;
             let phase = resource.phase.filter(|phase| *phase != Phase::Settled)?;

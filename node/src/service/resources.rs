@@ -159,7 +159,7 @@ impl Resources for Api {
             self.describe(fragment, &mut resource).map_err(refused)?;
         }
         if message.properties {
-            let properties = self.properties_of(stack, &message.name).map_err(refused)?;
+            let properties = self.properties_of(stack, &message).map_err(refused)?;
             resource.properties_json = properties.unwrap_or_default();
         }
         Ok(Response::new(resource))
@@ -294,10 +294,17 @@ impl Resources for Api {
 }
 
 impl Api {
-    /// What a resource is made from, as its template says it now, with secrets masked. `None`: nothing was made of it.
-    fn properties_of(&self, stack: StackId, name: &str) -> Result<Option<String>, Refused> {
-        let object = self.replica.read(|state| Object::find(state, stack, name));
-        let Some(object) = object.flatten() else {
+    /// What a resource is made from, or is to be, with secrets masked. `None`: nothing was made of it, or nothing is to be.
+    fn properties_of(
+        &self,
+        stack: StackId,
+        asked: &v1::ResourceRef,
+    ) -> Result<Option<String>, Refused> {
+        let digest = self.replica.read(|state| match asked.desired {
+            true => state.declared(stack, &asked.name)?.definition,
+            false => Some(Object::find(state, stack, &asked.name)??.definition),
+        });
+        let Some(digest) = digest else {
             return Ok(None);
         };
         let values = StackValues {
@@ -306,8 +313,8 @@ impl Api {
             stack,
             secret: Secret::Any,
         };
-        let definition = self.replica.definition(object.definition)?;
-        let schema = self.registry.schema(&object.type_name);
+        let definition = self.replica.definition(digest)?;
+        let schema = self.registry.schema(&definition.type_name);
         let given = given_properties(&definition.body, schema, &values)?;
         Ok(Some(serde_json::Value::Object(given).to_string()))
     }

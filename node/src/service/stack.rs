@@ -1,11 +1,13 @@
 //! A stack as the wire has it. What is read under the state's lock is copied there and completed outside.
 
+use std::collections::HashSet;
+
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
     command::{Drift, OnFailure, StackAction, StackOptions},
     digest::Digest,
-    id::{StackId, Text},
+    id::{ResourceId, StackId, Text},
     outcome::WaitReason,
     row::{End, GoneRow, StackRow, Stop},
     view::{Phase, StackView, Status},
@@ -201,11 +203,20 @@ pub(crate) fn reason(state: &StateMachine, view: &StackView<'_>, now_ms: u64) ->
     reasons.join("; ")
 }
 
+/// A bounded part of a stack that tells why it is not further: the first resources by name, and those in trouble wherever they stand.
+pub(super) fn worth_a_look(
+    state: &StateMachine,
+    stack: StackId,
+) -> impl Iterator<Item = ResourceId> {
+    let first = state.resources_after(stack, None).take(LOOKED_AT);
+    let mut seen = HashSet::new();
+    let all = first.chain(state.troubled(stack).take(LOOKED_AT));
+    all.filter(move |id| seen.insert(*id))
+}
+
 fn named(state: &StateMachine, stack: StackId, phase: Phase, count: u64) -> String {
-    let mut names: Vec<String> = state
-        .resources_after(stack, None)
-        .take(LOOKED_AT)
-        .filter_map(|id| state.resource(id))
+    let mut names: Vec<String> = worth_a_look(state, stack)
+        .filter_map(|id| state.glance(id))
         .filter(|resource| resource.phase == Some(phase))
         .take(NAMED)
         .map(|resource| resource.name.to_string())

@@ -213,14 +213,22 @@ impl StateMachine {
         })
     }
 
+    /// Resources of which something has failed since it last went well. One may come more than once.
+    pub fn troubled(&self, id: StackId) -> impl Iterator<Item = ResourceId> {
+        let stack = self.state.stacks.get(&id).into_iter();
+        stack
+            .flat_map(|stack| &stack.troubled)
+            .map(|subject| match subject {
+                Subject::Resource(id) => *id,
+                Subject::Instance(id) => self.state.instance(*id).row.resource,
+            })
+    }
+
     /// The first resource found that holds a stack up until a person helps or a later attempt succeeds, and why: what
     /// failed, what waits for a person, what no live engine can do. For the reason of a stack whose status is `failed`.
     pub fn held_up_by(&self, id: StackId) -> Option<(ResourceId, WaitReason)> {
         let stack = self.state.stacks.get(&id)?;
-        let troubled = stack.troubled.iter().map(|subject| match subject {
-            Subject::Resource(id) => *id,
-            Subject::Instance(id) => self.state.instance(*id).row.resource,
-        });
+        let troubled = self.troubled(id);
         let work = stack.ready.keys().map(|work| match work {
             Work::Make(id) => *id,
             Work::Look(id) | Work::Delete(id) => self.state.instance(*id).row.resource,

@@ -32,6 +32,7 @@ async fn work_an_alarm_a_lost_member_and_a_lost_quorum_are_seen() {
     browser.sees("1 member can't be reached").await;
     browser.sees_in(MEMBERS, "learner\tcan't be reached").await;
     stage.cluster.members[1].kill();
+    browser.sees("No leader is known").await;
     stage.visit("stacks").await;
     browser
         .sees_in("#live", stage.cluster.members[1].address())

@@ -5,6 +5,7 @@ mod access;
 mod changes;
 mod cluster;
 mod everybody;
+mod large;
 mod stack;
 mod stacks;
 mod stage;

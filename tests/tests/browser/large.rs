@@ -11,6 +11,7 @@ resources:
     type: OS::Heat::ResourceGroup
     properties: { count: 1200, resource_def: { type: OS::Heat::None } }
   zone_Last: { type: Anneal::Command, properties: { create: [test, -e, FILE] } }
+  zz: { type: OS::Heat::Value, depends_on: zone_Last, properties: { value: wanted-so } }
 ";
 
 #[tokio::test(flavor = "multi_thread")]
@@ -20,6 +21,8 @@ async fn a_follower_finds_one_failure_among_many_and_knows_what_was_done_before_
     let template = TEMPLATE.replace("FILE", &file.display().to_string());
     fs::write(cluster.dir().join("large.yaml"), template).expect("a template");
     assert_ne!(anneal.run(&["up", "large.yaml"]).code, 0);
+    let explained = anneal.ok(&["stack", "explain", "large"]).out;
+    assert!(explained.contains("zone_Last: "), "{explained}");
 
     let follower = Anneal::against(cluster.members[1].address(), cluster.dir());
     let opened = follower.json(&["ui", "--no-browser"]).expect("an address");
@@ -28,7 +31,9 @@ async fn a_follower_finds_one_failure_among_many_and_knows_what_was_done_before_
     browser.press("large").await;
     browser.sees("zone_Last").await;
     let page = browser.run("return location.href").await;
-    let list = format!("{}/resources", page.as_str().expect("a text"));
+    let page = page.as_str().expect("a text");
+    browser.go(&format!("{page}/resource/zz")).await;
+    browser.sees("wanted-so").await;
     browser.press("Cluster").await;
     browser.sees("1,200 objects made").await;
 
@@ -39,7 +44,7 @@ async fn a_follower_finds_one_failure_among_many_and_knows_what_was_done_before_
         ("q=LAST", "1 found"),
         ("phase=failed", "zone_Last"),
     ] {
-        browser.go(&format!("{list}?{query}")).await;
+        browser.go(&format!("{page}/resources?{query}")).await;
         browser.sees(said).await;
     }
     fs::write(&file, "").expect("a file");
