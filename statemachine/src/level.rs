@@ -263,8 +263,14 @@ fn cannot_wait() -> ActionResult {
 fn without_choice_of_order(kind: &mut CommandKind) {
     if let CommandKind::Report { items } = kind {
         for item in items {
-            if let ActionResult::NeedsReplace { may_share_name, .. } = &mut item.result {
+            if let ActionResult::NeedsReplace {
+                may_share_name,
+                along,
+                ..
+            } = &mut item.result
+            {
                 *may_share_name = false;
+                along.clear();
             }
         }
     }

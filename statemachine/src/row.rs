@@ -398,6 +398,8 @@ pub struct InstanceRow {
     pub drift: Option<ReportedDrift>,
     /// It was marked, and a person has said since its last action that it is well.
     pub said_well: bool,
+    /// Something that it stands on makes way for a successor, which it could not be changed to refer to.
+    pub replaced_along: bool,
     /// Its one assignment.
     pub assignment: Option<Box<AssignmentRow>>,
     /// The effect under way.

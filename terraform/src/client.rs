@@ -13,7 +13,7 @@ use tonic::metadata::{AsciiMetadataValue, MetadataValue};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
-use crate::connection::call;
+use crate::connection::{Collected, call};
 use crate::keeper::message::{
     Answer, GONE, IS_ANSWER, KEY, KeyRequest, OutcomeResponse, REALM, State,
 };
@@ -21,11 +21,11 @@ use crate::keeper::{AWAIT, OUTCOME, TAKEN, open_answer};
 use crate::wire::{
     ApplyResourceChangeRequest, ApplyResourceChangeResponse, ConfigureRequest, Diagnostic,
     DiagnosticsResponse, DynamicValue, Empty, IdentitySchemasResponse, ImportResourceStateRequest,
-    ImportResourceStateResponse, PlanResourceChangeRequest, PlanResourceChangeResponse,
-    PrepareProviderConfigResponse, ReadDataSourceRequest, ReadDataSourceResponse,
-    ReadResourceRequest, ReadResourceResponse, StopResponse, UpgradeResourceStateRequest,
-    UpgradeResourceStateResponse, ValidateConfigRequest, ValidateProviderConfigRequest,
-    ValidateProviderConfigResponse, v5, v6,
+    ImportResourceStateResponse, ListResourceEvent, ListResourceRequest, PlanResourceChangeRequest,
+    PlanResourceChangeResponse, PrepareProviderConfigResponse, ReadDataSourceRequest,
+    ReadDataSourceResponse, ReadResourceRequest, ReadResourceResponse, StopResponse,
+    UpgradeResourceStateRequest, UpgradeResourceStateResponse, ValidateConfigRequest,
+    ValidateProviderConfigRequest, ValidateProviderConfigResponse, v5, v6,
 };
 
 /// Null, encoded.
@@ -350,6 +350,16 @@ impl Client {
     ) -> Result<ImportResourceStateResponse, CallError> {
         self.call(&self.version.method("ImportResourceState"), request)
             .await
+    }
+
+    /// The objects of a type. The keeper collects the provider's stream.
+    pub(crate) async fn list(
+        &self,
+        request: &ListResourceRequest,
+    ) -> Result<Vec<ListResourceEvent>, CallError> {
+        let path = self.version.method("ListResource");
+        let all: Collected = self.call(&path, request).await?;
+        all.messages.into_iter().map(decoded).collect()
     }
 
     /// What a data source says.

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use bytes::{Buf, BufMut, Bytes};
 use hyper_util::rt::TokioIo;
+use prost::Message;
 use tokio::net::UnixStream;
 use tonic::client::Grpc;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
@@ -34,6 +35,37 @@ pub(crate) async fn call(
     path: &str,
     request: Request<Bytes>,
 ) -> Result<Response<Bytes>, Status> {
+    let (mut grpc, path) = ready(channel, path).await?;
+    grpc.unary(request, path, Raw).await
+}
+
+/// All messages of a stream as one.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Collected {
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub(crate) messages: Vec<Bytes>,
+}
+
+/// Makes a call that is answered by a stream; the answer is [`Collected`].
+pub(crate) async fn collect(
+    channel: &Channel,
+    path: &str,
+    request: Request<Bytes>,
+) -> Result<Response<Bytes>, Status> {
+    let (mut grpc, path) = ready(channel, path).await?;
+    let mut stream = grpc.server_streaming(request, path, Raw).await?;
+    let (mut all, mut bytes) = (Collected::default(), 0);
+    while let Some(message) = stream.get_mut().message().await? {
+        bytes += size_of::<Bytes>() + message.len();
+        if bytes > MESSAGE_MAX_BYTES {
+            return Err(Status::resource_exhausted("its answer has no end"));
+        }
+        all.messages.push(message);
+    }
+    Ok(Response::new(all.encode_to_vec().into()))
+}
+
+async fn ready(channel: &Channel, path: &str) -> Result<(Grpc<Channel>, PathAndQuery), Status> {
     let path = PathAndQuery::try_from(path)
         .map_err(|error| Status::internal(format!("`{path}` is no method: {error}")))?;
     let mut grpc = Grpc::new(channel.clone())
@@ -42,7 +74,7 @@ pub(crate) async fn call(
     grpc.ready()
         .await
         .map_err(|error| Status::from_error(Box::new(error)))?;
-    grpc.unary(request, path, Raw).await
+    Ok((grpc, path))
 }
 
 /// Takes messages as they are.

@@ -15,6 +15,7 @@ use crate::known::Known;
 use crate::plan::property_path;
 use crate::program::{Program, own_name};
 use crate::provider::Hosted;
+use crate::resource::ABLE;
 use crate::said::{complaint, errors, words};
 use crate::schema::Schema;
 use crate::session::{Place, Sessions};
@@ -83,7 +84,7 @@ impl Types {
         let question = ValidateConfigRequest {
             type_name: name.to_owned(),
             config: Some(config),
-            client_capabilities: None,
+            client_capabilities: Some(ABLE),
         };
         let sessions = &self.hosted.sessions;
         let place = Place::of_preview();

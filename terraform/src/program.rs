@@ -21,7 +21,7 @@ use crate::wire::{v5, v6};
 /// The folder of schemas, below the host directory.
 const FOLDER: &str = "provider-schemas";
 /// Changes when files of earlier releases can't be read any more.
-const RELEASE: &str = "1";
+const RELEASE: &str = "2";
 /// What a provider is configured with that has no configuration: it can tell schemas and check properties.
 pub(crate) const NOT_CONFIGURED: &str = "";
 /// The name under which the schema of the configuration is kept. No type has it.
@@ -61,6 +61,11 @@ struct Names {
 /// The name by which templates know a data source.
 pub(crate) fn data_source(name: &str) -> String {
     format!("data.{name}")
+}
+
+/// The name under which the schema is kept by which a type's objects are listed.
+pub(crate) fn listing(name: &str) -> String {
+    format!("$list.{name}")
 }
 
 /// The provider's own name of a type, and whether it is a data source.
@@ -208,7 +213,9 @@ async fn tell(client: &Client, provider: &str) -> Result<Told, Failure> {
             let resources = answer.resource_schemas.into_iter();
             let data_sources = answer.data_source_schemas.into_iter();
             let data_sources = data_sources.map(|(name, schema)| (data_source(&name), schema));
-            for (name, schema) in resources.chain(data_sources) {
+            let listings = answer.list_resource_schemas.into_iter();
+            let listings = listings.map(|(name, schema)| (listing(&name), schema));
+            for (name, schema) in resources.chain(data_sources).chain(listings) {
                 schemas.push((name, schema.encode_to_vec()));
             }
             let able = answer.server_capabilities.unwrap_or_default();
@@ -225,7 +232,7 @@ async fn tell(client: &Client, provider: &str) -> Result<Told, Failure> {
     let names = Names {
         protocol,
         plans_deletions,
-        names: names.filter(|name| name != CONFIG).collect(),
+        names: names.filter(|name| !name.starts_with('$')).collect(),
     };
     Ok((names, schemas))
 }

@@ -191,10 +191,31 @@ impl Hosted {
         ctx: Option<&'a CallContext>,
         kept: Option<&Kept>,
     ) -> Result<Asked<'a>, Failure> {
-        let instance = ctx.map_or("", |ctx| &ctx.instance_id);
         let wanted = Realm::of(config);
         let realm = kept.and_then(|kept| Realm::read(&kept.realm));
         let realm = realm.unwrap_or_else(|| wanted.clone());
+        // Somebody may only have written down the region that was in use all along.
+        if realm != wanted
+            && !realm.contradicts(&wanted)
+            && let Some(kept) = kept.filter(|kept| !kept.state.is_empty())
+            && let Asked::Resource(resource) =
+                self.within(wanted, place, config, type_name, ctx).await?
+            && resource.surely_has(kept).await?
+        {
+            return Ok(Asked::Resource(resource));
+        }
+        self.within(realm, place, config, type_name, ctx).await
+    }
+
+    async fn within<'a>(
+        &'a self,
+        realm: Realm,
+        place: &Place,
+        config: &Json,
+        type_name: &'a str,
+        ctx: Option<&'a CallContext>,
+    ) -> Result<Asked<'a>, Failure> {
+        let instance = ctx.map_or("", |ctx| &ctx.instance_id);
         let session = self.sessions.of(place, &realm.lead_here(config)).await?;
         let schema = session.program.schema(type_name).await?;
         let schema = schema.ok_or_else(|| {
@@ -220,7 +241,7 @@ impl Hosted {
                 of,
                 instance,
                 ctx,
-                is_moved: realm != wanted,
+                is_moved: realm != Realm::of(config),
                 realm,
             }),
         })
@@ -262,7 +283,8 @@ impl Provider for Hosted {
     }
 
     fn is_same_place(&self, made_under: &Json, now: &Json) -> bool {
-        Realm::of(made_under) == Realm::of(now)
+        // In doubt the object is asked for: see `asked`.
+        !Realm::of(made_under).contradicts(&Realm::of(now))
     }
 
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {

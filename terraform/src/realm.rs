@@ -38,6 +38,12 @@ impl Realm {
         Json::Object(self.0.clone()).to_string()
     }
 
+    /// Whether both give a key different values. Where only one has it, the other may get the same from its surroundings.
+    pub(crate) fn contradicts(&self, other: &Self) -> bool {
+        let mut said = self.0.iter();
+        said.any(|(key, value)| other.0.get(key).is_some_and(|other| other != value))
+    }
+
     /// The same configuration, leading here.
     pub(crate) fn lead_here<'c>(&self, config: &'c Json) -> Cow<'c, Json> {
         if Self::of(config) == *self {

@@ -15,7 +15,6 @@ use serde_json::Value as Json;
 
 use crate::client::CallError;
 use crate::kept::Kept;
-use crate::known::UNIQUE;
 use crate::plan::{
     differences, normalised, plan_faults, proposed, replacing, result_faults, storable,
 };
@@ -27,14 +26,16 @@ use crate::typed::configuration;
 use crate::value::{Malformed, Type, Value};
 use crate::wire::{
     ApplyResourceChangeRequest, ApplyResourceChangeResponse, ClientCapabilities, DynamicValue,
-    ImportResourceStateRequest, PlanResourceChangeRequest, RawState, ReadResourceRequest,
-    ResourceIdentityData, UpgradeResourceStateRequest, ValidateConfigRequest,
+    PlanResourceChangeRequest, RawState, ReadResourceRequest, UpgradeResourceStateRequest,
+    ValidateConfigRequest,
 };
 
+mod existing;
+mod listed;
 mod lost;
 
 /// Write-only values are given, and never kept. A provider that can't say yet must say so as an error.
-const ABLE: ClientCapabilities = ClientCapabilities {
+pub(crate) const ABLE: ClientCapabilities = ClientCapabilities {
     deferral_allowed: false,
     write_only_attributes_allowed: true,
 };
@@ -507,65 +508,6 @@ impl Resource<'_> {
             as_aimed: found.is_empty() && !there.is_half_made,
             differences: found,
         })))
-    }
-
-    /// An object that somebody else has managed, by what they knew of it.
-    pub(crate) async fn take_over(&self, kept: &Kept) -> Result<There, Failure> {
-        let known = self.there(kept).await?;
-        let before = known.state.to_json();
-        let there = self.look(known).await?;
-        let there = there.ok_or_else(|| self.refused("it is not there any more"))?;
-        let after = there.state.to_json();
-        // Where a provider leads elsewhere, it may find a namesake.
-        for name in UNIQUE {
-            let of = |state: &Json| state.get(name).and_then(Json::as_str).map(str::to_owned);
-            if let (Some(before), Some(after)) = (of(&before), of(&after))
-                && before != after
-                && !before.is_empty()
-            {
-                return Err(self.refused(&format!(
-                    "it is another object: its {name} is {after}, and was {before}. Is the provider configured for the same account \
-                     and region? If it is, `terraform apply -refresh-only` brings the state up to date"
-                )));
-            }
-        }
-        Ok(there)
-    }
-
-    /// What has this id outside.
-    pub(crate) async fn import(&self, id: &str) -> Result<There, Failure> {
-        let there = self.find(id, None).await?;
-        there.ok_or_else(|| self.refused(&format!("nothing has the id {id}")))
-    }
-
-    /// What has this id outside, or this identity.
-    async fn find(
-        &self,
-        id: &str,
-        identity: Option<ResourceIdentityData>,
-    ) -> Result<Option<There>, Failure> {
-        let request = ImportResourceStateRequest {
-            type_name: self.type_name.to_owned(),
-            id: id.to_owned(),
-            client_capabilities: Some(ABLE),
-            identity,
-        };
-        let answer = self.session.client.import(&request).await;
-        let answer = answer.map_err(|error| self.unanswered(&error))?;
-        if let Some(complaint) = complaint(&answer.diagnostics) {
-            return Err(self.refused(&complaint));
-        }
-        let mut found = answer.imported_resources.iter();
-        let Some(stub) = found.find(|found| found.type_name == self.type_name) else {
-            return Ok(None);
-        };
-        let known = There {
-            state: self.read_wire(stub.state.as_ref())?,
-            private: stub.private.clone(),
-            is_half_made: false,
-            key: String::new(),
-        };
-        self.look(known).await
     }
 }
 

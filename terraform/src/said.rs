@@ -7,13 +7,15 @@ use crate::plan::property_path;
 use crate::wire::{Diagnostic, Severity};
 
 /// Words of a failure after which fewer calls are welcome: providers give no codes.
-const ASKS_TO_WAIT: [&str; 6] = [
+const ASKS_TO_WAIT: [&str; 8] = [
     "throttl",
     "rate exceeded",
     "rate limit",
     "too many requests",
     "toomanyrequests",
     "slow down",
+    "slowdown",
+    "requestlimitexceeded",
 ];
 
 /// The errors among what was said.

@@ -144,6 +144,8 @@ macro_rules! schemas {
                 pub diagnostics: Vec<Diagnostic>,
                 #[prost(message, optional, tag = "6")]
                 pub server_capabilities: Option<ServerCapabilities>,
+                #[prost(btree_map = "string, message", tag = "9")]
+                pub list_resource_schemas: BTreeMap<String, Schema>,
             }
 
             $($own)*
@@ -457,6 +459,30 @@ pub struct IdentityAttribute {
     pub required_for_import: bool,
     #[prost(bool, tag = "4")]
     pub optional_for_import: bool,
+}
+
+/// Which objects of this type are there?
+#[derive(Clone, PartialEq, Message)]
+pub struct ListResourceRequest {
+    #[prost(string, tag = "1")]
+    pub type_name: String,
+    #[prost(message, optional, tag = "2")]
+    pub config: Option<DynamicValue>,
+    #[prost(bool, tag = "3")]
+    pub include_resource_object: bool,
+    #[prost(int64, tag = "4")]
+    pub limit: i64,
+}
+
+/// One of them. The answer is a stream of these.
+#[derive(Clone, PartialEq, Message)]
+pub struct ListResourceEvent {
+    #[prost(message, optional, tag = "1")]
+    pub identity: Option<ResourceIdentityData>,
+    #[prost(message, optional, tag = "3")]
+    pub resource_object: Option<DynamicValue>,
+    #[prost(message, repeated, tag = "4")]
+    pub diagnostics: Vec<Diagnostic>,
 }
 
 /// What has this id, or this identity?

@@ -438,7 +438,8 @@ fn preview_line(resource: &v1::PreviewResource) -> String {
         line.push_str(&format!("  {}", resource.properties.join(", ")));
     }
     if !resource.because.is_empty() {
-        line.push_str(&format!("  because {}", text::cell(&resource.because)));
+        // Uncut: a provider says last what matters most.
+        line.push_str(&format!("  because {}", text::one_line(&resource.because)));
     } else if resource.depends_on_unknown {
         line.push_str("  depends on a value not known yet");
     }

@@ -51,13 +51,14 @@ pub(crate) fn action(word: &str) -> &str {
     }
 }
 
-/// Text cut to what a table cell holds, on one line, without what would confuse a terminal.
+/// Text on one line, without what would confuse a terminal.
+pub(crate) fn one_line(text: &str) -> String {
+    printable(text.trim_end()).replace(char::is_control, " ")
+}
+
+/// The same, cut to what a table cell holds.
 pub(crate) fn cell(text: &str) -> String {
-    let line: String = printable(text.trim_end())
-        .chars()
-        .map(|c| if c.is_control() { ' ' } else { c })
-        .take(CELL_CHARACTERS + 1)
-        .collect();
+    let line = one_line(text);
     if line.chars().count() <= CELL_CHARACTERS {
         return line;
     }

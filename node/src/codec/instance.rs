@@ -44,6 +44,7 @@ pub(super) fn instance(row: &InstanceRow) -> proto::InstanceRow {
         made_s: row.made_s,
         updated_s: row.updated_s,
         said_well: row.said_well,
+        replaced_along: row.replaced_along,
     }
 }
 
@@ -95,6 +96,7 @@ pub(super) fn read_instance(row: proto::InstanceRow) -> Result<InstanceRow, Deco
         made_s: row.made_s,
         updated_s: row.updated_s,
         said_well: row.said_well,
+        replaced_along: row.replaced_along,
     })
 }
 

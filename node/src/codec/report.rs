@@ -25,6 +25,10 @@ pub fn report(item: &ReportItem) -> proto::Report {
                 ..
             }
         ),
+        along: match &item.result {
+            ActionResult::NeedsReplace { along, .. } => along.iter().map(|id| id.0).collect(),
+            _ => Vec::new(),
+        },
     }
 }
 
@@ -37,6 +41,7 @@ pub fn read_report(item: proto::Report) -> Result<ReportItem, DecodeError> {
         result: read_result(
             required(item.result, "the result of a report")?,
             item.may_share_name,
+            item.along,
         )?,
     })
 }
@@ -83,13 +88,18 @@ fn result(result: &ActionResult) -> report::Result {
     }
 }
 
-fn read_result(result: report::Result, may_share_name: bool) -> Result<ActionResult, DecodeError> {
+fn read_result(
+    result: report::Result,
+    may_share_name: bool,
+    along: Vec<u64>,
+) -> Result<ActionResult, DecodeError> {
     use report::Result as From;
     Ok(match result {
         From::Done(done) => ActionResult::Done(read_done(done)?),
         From::NeedsReplace(because) => ActionResult::NeedsReplace {
             because: because.into(),
             may_share_name,
+            along: along.into_iter().map(InstanceId).collect(),
         },
         From::Declined(reason) => ActionResult::Declined {
             reason: reason.into(),

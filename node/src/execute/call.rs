@@ -137,7 +137,7 @@ async fn replace(
 }
 
 /// Returns when the call must not run any more, and says why.
-async fn over(ctx: &CallContext) -> &'static str {
+pub(super) async fn over(ctx: &CallContext) -> &'static str {
     let mut lease = ctx.lease.clone();
     loop {
         let lease_end = *lease.borrow_and_update();

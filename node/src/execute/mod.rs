@@ -2,6 +2,7 @@
 //!
 //! It looks at its own replica alone. It knows nothing of the dispatcher, and never decides what should be done.
 
+mod along;
 mod answers;
 mod before;
 mod call;

@@ -55,6 +55,7 @@ pub(crate) fn of_apply(
             ActionResult::NeedsReplace {
                 because: paths.join(", ").into(),
                 may_share_name: goes_first(schema, &used),
+                along: Vec::new(),
             }
         }
         Ok(Applied::Gone) => ActionResult::Gone,
@@ -174,13 +175,23 @@ pub(super) fn replaced(because: &str) -> ActionResult {
     ActionResult::NeedsReplace {
         because: because.into(),
         may_share_name: false,
+        along: Vec::new(),
     }
 }
 
 /// The values can't be had from this definition: the user's fault, found before anything was done.
 pub(super) fn refused(message: String) -> ActionResult {
+    before_effect(ErrorClass::Permanent, message)
+}
+
+/// Nothing was done, and another attempt may do better.
+pub(super) fn not_now(message: String) -> ActionResult {
+    before_effect(ErrorClass::Transient, message)
+}
+
+fn before_effect(class: ErrorClass, message: String) -> ActionResult {
     ActionResult::Failed(Failed {
-        class: ErrorClass::Permanent,
+        class,
         before_effect: true,
         left_something: false,
         message: message.into(),

@@ -23,7 +23,7 @@ use super::heard::{Heard, Waits};
 use super::ledger::Duty;
 use super::order::{Order, Prepared, Surroundings};
 use super::traced::TracedAction;
-use super::verdict;
+use super::{along, verdict};
 use crate::codec;
 use crate::failpoint::{self, Failpoint};
 use crate::lease::Engine;
@@ -148,7 +148,12 @@ impl Shared {
         let r#type = order.facts.assignment.type_name.to_string();
         let action = order.facts.assignment.action.to_string();
         let remarks = early.remarks(&order);
-        let mut result = self.ended(order, said, walked, early.take().as_deref());
+        let subject = (
+            order.facts.assignment.stack,
+            order.facts.assignment.instance,
+        );
+        let result = self.ended(order, said, walked, early.take().as_deref());
+        let mut result = along::complete(self, &ctx, subject, result).await;
         let labels = ActionLabels {
             r#type,
             action,

@@ -3,6 +3,7 @@
 //!
 //! Knows nothing of proposals and of gRPC. Changes nothing.
 
+mod along;
 mod change;
 mod full;
 mod import;
@@ -23,6 +24,7 @@ use anneal_statemachine::{
     row::DesiredRow,
 };
 
+pub(crate) use self::along::{may_take_along, replaced_along};
 pub(crate) use self::full::given_properties;
 pub(crate) use self::import::preview_import;
 pub(crate) use self::left::left_for;

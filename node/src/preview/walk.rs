@@ -8,7 +8,7 @@ use std::{
 };
 
 use anneal_proto::v1;
-use anneal_provider::{Made, PlanRequest, PlannedAction, Provider, TypeSchema, Values};
+use anneal_provider::{Made, Provider, Registry, TypeSchema, Values};
 use anneal_statemachine::{
     command::{Definition, DeletionPolicy, Policy, Reference},
     id::{InstanceId, Text},
@@ -17,14 +17,13 @@ use anneal_statemachine::{
 };
 use anneal_template::{Known, Lookup, ParameterValues};
 use bytes::Bytes;
-use tokio::runtime::Handle;
 
 use super::{
     change::VALUES_BYTES,
     protected_among,
     taken::{self, Taken},
     values::{Secret, StackValues},
-    weigh::{There, Weighed},
+    weigh::{There, Weighed, evaluate},
 };
 use crate::{
     execute::config::{self, Configured},
@@ -39,7 +38,7 @@ const WEIGHED_AGAIN: u32 = 3;
 const ON_HOLD: &str = "it is on hold until a person decides: anneal resource resolve";
 
 pub(super) struct Walk<'a> {
-    compiler: &'a Compiler,
+    registry: &'a Registry,
     replica: &'a Replica,
     base: Option<StackNow>,
     /// What the difference sets: the definition, or that a condition leaves it out.
@@ -67,14 +66,10 @@ impl<'a> Walk<'a> {
         prepared: Prepared,
     ) -> Result<Self, Refused> {
         let difference = prepared.difference;
-        let parameters = match (&difference.parameters, &prepared.base) {
-            (Some(changed), _) => read_parameters(&changed.bytes)?,
-            (None, Some(now)) => match now.parameters {
-                Some(digest) => read_parameters(&replica.blob(digest)?)?,
-                None => ParameterValues::new(),
-            },
-            (None, None) => ParameterValues::new(),
-        };
+        let mut stored = Self::of_stored(&compiler.registry, replica, prepared.base)?;
+        if let Some(changed) = &difference.parameters {
+            stored.parameters = read_parameters(&changed.bytes)?;
+        }
         let order = difference.set.iter().map(|set| set.name.clone()).collect();
         let names_before = difference.set.iter().filter_map(|set| {
             let before = set.definition.as_ref()?.policy.moved_from.clone()?;
@@ -85,21 +80,72 @@ impl<'a> Walk<'a> {
         let set = difference.set.into_iter();
         let known = taken::known(difference.imports);
         let mut walk = Self {
-            compiler,
-            replica,
-            base: prepared.base,
             set: set.map(|set| (set.name, set.definition)).collect(),
             order,
             remove: difference.remove,
             names_before,
+            ..stored
+        };
+        walk.taken = walk.read_known(known);
+        Ok(walk)
+    }
+
+    /// Through a stack as it is declared, without a difference.
+    ///
+    /// # Errors
+    /// If rows can't be read.
+    pub(super) fn of_stored(
+        registry: &'a Registry,
+        replica: &'a Replica,
+        base: Option<StackNow>,
+    ) -> Result<Self, Refused> {
+        let parameters = match base.as_ref().and_then(|now| now.parameters) {
+            Some(digest) => read_parameters(&replica.blob(digest)?)?,
+            None => ParameterValues::new(),
+        };
+        Ok(Self {
+            registry,
+            replica,
+            base,
+            set: HashMap::new(),
+            order: Vec::new(),
+            remove: Vec::new(),
+            names_before: HashMap::new(),
             weighed: BTreeMap::new(),
             times: HashMap::new(),
             parameters,
             taken: Taken::new(),
             room: Cell::new(VALUES_BYTES),
+        })
+    }
+
+    /// What would become of a resource, if it has been weighed.
+    pub(super) fn weighed(&self, name: &Text) -> Option<&(Weighed, Text)> {
+        self.weighed.get(name)
+    }
+
+    /// Weighs one resource of a stack that is under way, by those that were weighed before. `is_replaced`: that is known already.
+    pub(super) fn weigh_next(&mut self, name: &Text, is_replaced: bool) -> Result<(), Refused> {
+        let Some(definition) = self.stored(name)? else {
+            return Ok(());
         };
-        walk.taken = walk.read_known(known);
-        Ok(walk)
+        let lookup = Ahead {
+            walk: self,
+            values: self.values(),
+        };
+        let mut weighed = match is_replaced {
+            true => Weighed::plain("replace"),
+            false => self.weigh(name, &definition, &self.there(name), &lookup)?,
+        };
+        // What is created may be the successor of one that has gone already.
+        if is_replaced || matches!(weighed.action, "create" | "take_back") {
+            let after = evaluate(&definition.body, &lookup)?;
+            self.plan_successor(&definition, &after, &mut weighed);
+            self.note_secrets(&definition, &after, &mut weighed);
+        }
+        self.weighed
+            .insert(name.clone(), (weighed, definition.type_name));
+        Ok(())
     }
 
     /// What the difference sets a resource to.
@@ -116,7 +162,7 @@ impl<'a> Walk<'a> {
     }
 
     pub(super) fn provider(&self, type_name: &str) -> Option<&Arc<dyn Provider>> {
-        self.compiler.registry.provider(type_name)
+        self.registry.provider(type_name)
     }
 
     /// Every resource, in the order of names.
@@ -394,12 +440,12 @@ impl<'a> Walk<'a> {
     }
 
     pub(super) fn schema(&self, type_name: &str) -> Option<&TypeSchema> {
-        self.compiler.registry.schema(type_name)
+        self.registry.schema(type_name)
     }
 
     /// Whether what was made from one body can't be where another one means.
     pub(super) fn moves(&self, type_name: &str, made_from: &[u8], wanted: &[u8]) -> bool {
-        let registry = &self.compiler.registry;
+        let registry = self.registry;
         let schema = registry.schema(type_name);
         let (before, now) = (
             config::open(schema, made_from),
@@ -417,17 +463,10 @@ impl<'a> Walk<'a> {
         configured.unwrap_or_default()
     }
 
-    /// The provider's plan; `None` if it has none to give.
-    pub(super) fn plan(&self, request: PlanRequest<'_>) -> Option<(PlannedAction, Values)> {
-        let provider = self.compiler.registry.provider(request.type_name)?;
-        let plan = Handle::current().block_on(provider.plan(request)).ok()?;
-        Some((plan.action, plan.attributes))
-    }
-
     pub(super) fn values(&self) -> StackValues<'_> {
         StackValues {
             replica: self.replica,
-            registry: &self.compiler.registry,
+            registry: self.registry,
             stack: self.base.as_ref().map(|now| now.id).unwrap_or_default(),
             secret: Secret::Any,
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use anneal_proto::v1;
 use anneal_provider::{
-    OnChange, PlanRequest, PlannedAction, Prior, PropertyPath, TypeSchema, Values,
+    OnChange, PlanRequest, PlannedAction, Prior, PropertyPath, TypeSchema, Values, is_hosted,
 };
 use anneal_statemachine::{
     command::Definition,
@@ -15,12 +15,16 @@ use anneal_statemachine::{
 use anneal_template::{
     Known, Lookup, PartlyEvaluated, evaluate_partial, external_id as stands_for,
 };
+use tokio::runtime::Handle;
 
 use super::{
     change::{self, Masked},
     walk::Walk,
 };
-use crate::submit::{Refused, property_path};
+use crate::{
+    execute::secrets::{masked, texts_at},
+    submit::{Refused, property_path},
+};
 
 /// What would be done.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -37,6 +41,8 @@ pub(super) struct Weighed {
     pub(super) secret_attributes: BTreeSet<String>,
     /// The id of an object that is there, and that no revision has known yet.
     pub(super) reference_id: Option<Known>,
+    /// Why the provider has given no plan, of a type of which nothing else can tell.
+    pub(super) unplanned: Option<String>,
 }
 
 /// What there is of a resource.
@@ -53,6 +59,14 @@ impl Weighed {
             action,
             ..Self::default()
         }
+    }
+
+    fn has_no_plan(&mut self, why: String) {
+        if !self.because.is_empty() {
+            self.because += "; ";
+        }
+        self.because += &format!("its provider can't plan it: {why}");
+        self.unplanned = Some(why);
     }
 
     /// Says that what was made under another name stays, unless something new is made.
@@ -137,11 +151,6 @@ impl Walk<'_> {
                 ..self.replacing(definition)
             });
         }
-        let unknown: Vec<PropertyPath> = after
-            .unknown
-            .iter()
-            .map(|pointer| property_path(&after.properties, pointer))
-            .collect();
         let private = self.private(*instance)?;
         let prior = Prior {
             properties: Some(&before),
@@ -149,27 +158,20 @@ impl Walk<'_> {
             physical_id: row.physical_id.as_deref(),
             private: &private,
         };
-        let configured = self.configured(definition);
-        let request = PlanRequest {
-            type_name: &definition.type_name,
-            prior: Some(prior),
-            properties: &after.properties,
-            unknown: &unknown,
-            config: &configured.config,
-        };
-        let planned = self.plan(request);
+        let planned = self.plan(definition, Some(prior), &after);
         let mut weighed = Weighed {
-            unknown: !unknown.is_empty(),
+            unknown: !after.unknown.is_empty(),
             attributes: Some(Values::new()),
             ..Weighed::plain("update")
         };
         match planned {
-            Some((PlannedAction::Replace { because }, _)) => {
+            Ok((PlannedAction::Replace { because }, _)) => {
                 weighed.action = "replace";
                 let paths: Vec<String> = because.iter().map(PropertyPath::to_string).collect();
                 weighed.because = format!("{} can't be changed in place", paths.join(", "));
+                self.plan_successor(definition, &after, &mut weighed);
             }
-            Some((PlannedAction::Update { changed: paths }, attributes)) => {
+            Ok((PlannedAction::Update { changed: paths }, attributes)) => {
                 changed.extend(
                     paths
                         .iter()
@@ -178,16 +180,87 @@ impl Walk<'_> {
                 );
                 weighed.attributes = Some(attributes);
             }
-            Some((_, attributes)) => weighed.attributes = Some(attributes),
-            None => self.by_schema(definition, &changed, &mut weighed),
+            Ok((_, attributes)) => weighed.attributes = Some(attributes),
+            Err(why) => {
+                self.by_schema(definition, &changed, &mut weighed);
+                if is_hosted(type_name) {
+                    weighed.has_no_plan(why);
+                }
+            }
         }
-        if let Some(attributes) = &weighed.attributes {
-            let schema = self.schema(type_name);
-            weighed.secret_attributes = change::secret_attributes(schema, &after, attributes);
-        }
+        self.note_secrets(definition, &after, &mut weighed);
         weighed.changes = self.changes(type_name, &kept, &changed, &before, &after)?;
         weighed.properties = changed.into_iter().collect();
         Ok(weighed)
+    }
+
+    /// The provider's plan, or why it has none to give.
+    fn plan(
+        &self,
+        definition: &Definition,
+        prior: Option<Prior<'_>>,
+        after: &PartlyEvaluated,
+    ) -> Result<(PlannedAction, Values), String> {
+        let type_name = &*definition.type_name;
+        let provider = self.provider(type_name);
+        let provider = provider.ok_or_else(|| format!("this member has no type {type_name}"))?;
+        let unknown = after.unknown.iter();
+        let unknown = unknown.map(|pointer| property_path(&after.properties, pointer));
+        let configured = self.configured(definition);
+        let request = PlanRequest {
+            type_name,
+            prior,
+            properties: &after.properties,
+            unknown: &unknown.collect::<Vec<_>>(),
+            config: &configured.config,
+        };
+        match Handle::current().block_on(provider.plan(request)) {
+            Ok(plan) => Ok((plan.action, plan.attributes)),
+            Err(failure) => {
+                let mut secrets = texts_at(&after.properties.clone().into(), &after.sensitive);
+                secrets.extend(configured.secrets);
+                Err(masked(failure.message, &secrets))
+            }
+        }
+    }
+
+    /// What is known already of the attributes of a successor. Terraform's providers plan it as a create, so that what refers to a name
+    /// that stays is not replaced.
+    pub(super) fn plan_successor(
+        &self,
+        definition: &Definition,
+        after: &PartlyEvaluated,
+        weighed: &mut Weighed,
+    ) {
+        weighed.attributes = Some(Values::new());
+        if !is_hosted(&definition.type_name) || stands_for(&definition.body).is_some() {
+            return;
+        }
+        let mut known = match self.plan(definition, None, after) {
+            Ok((_, known)) => known,
+            Err(why) => return weighed.has_no_plan(why),
+        };
+        // A plan does not tell secrets. Those that are declared stay as they are declared.
+        for (name, value) in &after.properties {
+            if value.is_string() && !known.contains_key(name) {
+                known.insert(name.clone(), value.clone());
+                weighed.secret_attributes.insert(name.clone());
+            }
+        }
+        weighed.attributes = Some(known);
+    }
+
+    pub(super) fn note_secrets(
+        &self,
+        definition: &Definition,
+        after: &PartlyEvaluated,
+        weighed: &mut Weighed,
+    ) {
+        if let Some(attributes) = &weighed.attributes {
+            let schema = self.schema(&definition.type_name);
+            let secret = change::secret_attributes(schema, after, attributes);
+            weighed.secret_attributes.extend(secret);
+        }
     }
 
     /// Old and new values. What was secret in the old ones, the definition that they were made from still tells.

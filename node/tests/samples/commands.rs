@@ -559,6 +559,7 @@ fn reports() -> Vec<ReportItem> {
         ActionResult::NeedsReplace {
             because: "size".into(),
             may_share_name: false,
+            along: Vec::new(),
         },
         ActionResult::Declined {
             reason: "revoked".into(),

@@ -435,6 +435,7 @@ fn instance() -> InstanceRow {
         lost_once: true,
         on_hold: true,
         said_well: false,
+        replaced_along: false,
         drift: Some(ReportedDrift::Changed),
         assignment: None,
         effect: None,
@@ -548,6 +549,13 @@ fn instances() -> Vec<Sample<Row>> {
         ("instance_updated", assigned(Action::Update)),
         ("instance_deleted", assigned(Action::Delete)),
         ("instance_looked_at", assigned(Action::Look)),
+        (
+            "instance_replaced_along",
+            InstanceRow {
+                replaced_along: true,
+                ..instance()
+            },
+        ),
         (
             "instance_waiting",
             InstanceRow {

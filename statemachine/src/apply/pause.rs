@@ -71,7 +71,9 @@ impl ApplyContext<'_> {
             let current = resource.current.map(|current| self.state.instance(current));
             let is_none = current.is_none_or(|it| it.row.is_absent() && it.row.flight().is_none());
             let has_outside = !resource.traits().derived_id && resource.row.import.is_none();
-            resource.definition().is_some() && has_outside && is_none
+            // Nothing marks the objects of programs: what has the name of one that could not be made is somebody else's.
+            let was_refused = resource.traits().outlives_engine && resource.trouble.is_some();
+            resource.definition().is_some() && has_outside && is_none && !was_refused
         };
         let all = self.state.resources.iter().map(|(id, _)| id);
         let unmade: Vec<ResourceId> = all.filter(|id| is_unmade(*id)).collect();

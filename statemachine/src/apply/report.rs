@@ -13,6 +13,7 @@ use crate::id::{InstanceId, ResourceId, Text};
 use crate::level::Feature;
 use crate::outcome::{Judgement, Outcome};
 use crate::row::{Action, AssignmentRow, Observed};
+use crate::rules::yielding::first_irreplaceable;
 use crate::view::begun;
 
 impl ApplyContext<'_> {
@@ -86,8 +87,9 @@ impl ApplyContext<'_> {
                 ActionResult::NeedsReplace {
                     because,
                     may_share_name,
+                    along,
                 },
-            ) => self.needs_replace(id, assignment, &because, may_share_name),
+            ) => self.needs_replace(id, assignment, &because, may_share_name, &along),
             (
                 Action::Create,
                 ActionResult::Conflict {
@@ -149,6 +151,7 @@ impl ApplyContext<'_> {
         assignment: &AssignmentRow,
         because: &Text,
         may_share_name: bool,
+        along: &[InstanceId],
     ) {
         self.edit(id, |row| {
             row.assignment = None;
@@ -168,12 +171,21 @@ impl ApplyContext<'_> {
         let policy = resource.policy();
         let protect = stack.row.options.protect || policy.is_some_and(|policy| policy.protect);
         let restricted = policy.is_some_and(|policy| policy.restricted.replace);
-        if protect || restricted {
-            let message = match restricted {
-                // Heat's words, which programs compare.
-                true => "replace is restricted for resource.".to_owned(),
-                false => format!("it would have to be replaced, but is protected: {because}"),
-            };
+        let refusal = if restricted {
+            // Heat's words, which programs compare.
+            Some("replace is restricted for resource.".to_owned())
+        } else if protect {
+            Some(format!(
+                "it would have to be replaced, but is protected: {because}"
+            ))
+        } else {
+            first_irreplaceable(self.state, along).map(|name| {
+                format!(
+                    "it would have to be replaced, and with it {name}, which must not be: {because}"
+                )
+            })
+        };
+        if let Some(message) = refusal {
             let failure = Failure {
                 class: crate::command::ErrorClass::Permanent,
                 before_effect: true,
@@ -186,6 +198,7 @@ impl ApplyContext<'_> {
             self.count_making(owner, failure);
         } else {
             self.replace(owner, because, may_share_name);
+            self.take_along(id, along);
         }
     }
 

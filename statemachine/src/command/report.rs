@@ -139,6 +139,8 @@ pub enum ActionResult {
         because: Text,
         /// Both objects might have one name: the deletion of the old one could hit the new one.
         may_share_name: bool,
+        /// Instances that stand on it, directly or on each other, and would be replaced too, as their providers say.
+        along: Vec<InstanceId>,
     },
     /// Never begun.
     Declined {

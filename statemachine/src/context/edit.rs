@@ -57,6 +57,16 @@ impl ApplyContext<'_> {
         self.enqueue(owner);
     }
 
+    /// Notes whether an instance is replaced along with what it stands on. By itself that unsettles nothing.
+    pub(crate) fn mark_along(&mut self, id: InstanceId, goes: bool) {
+        let row = &mut self.state.instance_mut(id).row;
+        if std::mem::replace(&mut row.replaced_along, goes) != goes {
+            let owner = row.resource;
+            self.touched.instances.insert(id);
+            self.enqueue(owner);
+        }
+    }
+
     /// Changes an instance's row in everything but its role, host, physical id and requirements. If it
     /// is the current one of a settled resource, the resource is settled no more.
     pub(crate) fn edit(&mut self, id: InstanceId, change: impl FnOnce(&mut InstanceRow)) {

@@ -85,7 +85,8 @@ impl ApplyContext<'_> {
     ) -> Option<InstanceId> {
         let row = &self.state.instance(id).row;
         let import = self.state.resource(row.resource).row.import.as_ref();
-        let import = import.filter(|_| self.takes_over_named(id));
+        let may_be_adopted = row.traits.outlives_engine && self.takes_over(id);
+        let import = import.filter(|_| self.takes_over_named(id) || may_be_adopted);
         let effect = row.effect.as_ref().filter(|_| row.traits.outlives_engine);
         let is_sought = row.observed == Observed::Unknown
             && !row.seen_present

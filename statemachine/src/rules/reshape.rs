@@ -55,6 +55,7 @@ impl ApplyContext<'_> {
         }
         self.set_role(deposed, Role::Current);
         self.end_precedence(id);
+        self.take_nothing_along(deposed);
         if self.state.resource_mut(id).row.replacing.take().is_some() {
             self.touch_resource(id);
         }

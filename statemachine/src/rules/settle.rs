@@ -32,6 +32,7 @@ impl ApplyContext<'_> {
             return;
         }
         self.set_requires(current, dependencies);
+        self.mark_along(current, false);
         self.clear_trouble(Subject::Resource(id));
         let resource = self.state.resource_mut(id);
         resource.settled = true;

@@ -9,6 +9,7 @@ use crate::row::Action;
 use crate::rules::settle::desired_fingerprint;
 use crate::rules::unmake::{makes_way, may_make_way};
 use crate::state::State;
+use std::collections::BTreeSet;
 
 /// The resource for whose instance this one has to go first, if there is one.
 pub(crate) fn yields_to(state: &State, id: InstanceId) -> Option<ResourceId> {
@@ -43,7 +44,7 @@ fn is_left(state: &State, id: InstanceId) -> bool {
     (is_retained && !row.condemned) || row.traits.is_reference()
 }
 
-/// Whether any change of it means another object.
+/// Whether the change that is coming means another object: any change does, or its provider has said so of this one.
 fn is_made_anew(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let resource = state.resource(row.resource);
@@ -51,6 +52,7 @@ fn is_made_anew(state: &State, id: InstanceId) -> bool {
     // Its type may have learnt to change it since it was made.
     let same_type = |digest: &_| type_name(*digest) == type_name(row.definition);
     match resource.definition().filter(same_type) {
+        _ if row.replaced_along => true,
         Some(_) if row.is_current() => resource.traits().made_anew,
         _ => row.traits.made_anew,
     }
@@ -73,12 +75,24 @@ fn refers_to(state: &State, id: InstanceId, required: ResourceId) -> bool {
 
 /// It must not be replaced, or somebody has to be asked first.
 fn is_kept(state: &State, id: ResourceId) -> bool {
+    let hooks = state.resource(id).row.hooks.as_deref();
+    is_irreplaceable(state, id)
+        || hooks.is_some_and(|it| it.at.is_some() || it.due.has(Hook::PreUpdate))
+}
+
+fn is_irreplaceable(state: &State, id: ResourceId) -> bool {
     let resource = state.resource(id);
     let policy = resource.policy();
-    let hooks = resource.row.hooks.as_deref();
     state.stack(resource.row.stack).row.options.protect
         || policy.is_some_and(|policy| policy.protect || policy.restricted.replace)
-        || hooks.is_some_and(|it| it.at.is_some() || it.due.has(Hook::PreUpdate))
+}
+
+/// The resource of the first of these instances that must not be replaced.
+pub(crate) fn first_irreplaceable<'s>(state: &'s State, ids: &[InstanceId]) -> Option<&'s Text> {
+    let instances = ids.iter().filter_map(|id| state.instances.get(id));
+    let mut owners = instances.map(|instance| instance.row.resource);
+    let first = owners.find(|owner| is_irreplaceable(state, *owner))?;
+    Some(&state.resource(first).row.name)
 }
 
 /// It is as declared, as far as it knows what it refers to: there is nothing to replace.
@@ -90,6 +104,39 @@ fn is_right(state: &State, id: InstanceId) -> bool {
 }
 
 impl ApplyContext<'_> {
+    /// If an instance makes way, these go before it, as far as they stand on it or on each other.
+    pub(crate) fn take_along(&mut self, id: InstanceId, along: &[InstanceId]) {
+        if !along.is_empty() && self.state.instance(id).row.may_make_way() {
+            let along: BTreeSet<&InstanceId> = along.iter().collect();
+            self.mark_above(id, true, |state, above| {
+                along.contains(&above) && state.instance(above).row.is_current()
+            });
+        }
+    }
+
+    /// An instance stays after all, and so does what was to go with it.
+    pub(crate) fn take_nothing_along(&mut self, id: InstanceId) {
+        self.mark_along(id, false);
+        self.mark_above(id, false, |state, above| {
+            state.instance(above).row.replaced_along
+        });
+    }
+
+    /// Marks what stands on an instance and `fits`, and so on upwards.
+    fn mark_above(
+        &mut self,
+        id: InstanceId,
+        goes: bool,
+        fits: impl Fn(&State, InstanceId) -> bool,
+    ) {
+        let (mut open, mut found) = (vec![id], BTreeSet::new());
+        while let Some(below) = open.pop() {
+            let above = self.state.requirers_of(below);
+            open.extend(above.filter(|above| fits(self.state, *above) && found.insert(*above)));
+        }
+        found.into_iter().for_each(|id| self.mark_along(id, goes));
+    }
+
     /// Keeps whether an instance goes before what it refers to, and whether others may have to go before it.
     pub(crate) fn judge_way(&mut self, id: InstanceId) {
         let yields = yields_to(self.state, id).is_some();

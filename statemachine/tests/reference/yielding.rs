@@ -66,6 +66,7 @@ impl Reference<'_> {
         let row = self.instances[&instance];
         let type_name = |digest: Digest| self.definition(digest).map(|it| &it.type_name);
         match self.goal(row.resource) {
+            _ if row.replaced_along => true,
             Some((definition, traits))
                 if row.role == Role::Current
                     && type_name(definition) == type_name(row.definition) =>
@@ -86,7 +87,7 @@ impl Reference<'_> {
         definitions.any(|it| it.references.iter().any(|it| it.resource == *name))
     }
 
-    fn may_not_be_replaced(&self, resource: ResourceId) -> bool {
+    pub fn may_not_be_replaced(&self, resource: ResourceId) -> bool {
         let policy = self.policy(resource);
         let hooks = self.resources[&resource].hooks.as_ref();
         let is_protected = |stack: &StackRow| stack.options.protect;

@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use super::dice::Dice;
 use super::world::{Answer, Call, Content, Verb, attributes};
+use crate::reference::{Reference, Rows};
 
 use super::engines::{Around, Engine, Stage, StepResult};
 use super::signals::until_signalled;
@@ -219,6 +220,10 @@ impl Engine {
                 ActionResult::NeedsReplace {
                     because: "shape".into(),
                     may_share_name: instance.0.is_multiple_of(2),
+                    along: match powers.outlives_engine {
+                        true => some_unprotected(around.rows),
+                        false => Vec::new(),
+                    },
                 }
             }
             (_, Answer::Conflict) => {
@@ -300,4 +305,15 @@ pub fn failure(
         physical_id: None,
         left: None,
     }
+}
+
+/// Instances that an engine says would be replaced too, whether they stand on the object or not. A protected one would keep that from
+/// ever being replaced.
+fn some_unprotected(rows: &Rows) -> Vec<InstanceId> {
+    let reference = Reference::new(rows, 0);
+    let all = reference.instances.iter();
+    let some = all.filter(|(id, row)| {
+        !id.0.is_multiple_of(3) && !reference.may_not_be_replaced(row.resource)
+    });
+    some.map(|(id, _)| *id).collect()
 }

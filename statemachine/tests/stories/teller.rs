@@ -402,10 +402,21 @@ impl Teller {
             "needs_replace" => ActionResult::NeedsReplace {
                 because: words[1..].join(" ").into(),
                 may_share_name: false,
+                along: Vec::new(),
             },
             "needs_replace_in_place" => ActionResult::NeedsReplace {
                 because: words[1..].join(" ").into(),
                 may_share_name: true,
+                along: Vec::new(),
+            },
+            // `needs_replace_with INSTANCE…`
+            "needs_replace_with" => ActionResult::NeedsReplace {
+                because: "shape".into(),
+                may_share_name: true,
+                along: words[1..]
+                    .iter()
+                    .map(|id| InstanceId(id.parse().expect("an instance")))
+                    .collect(),
             },
             "declined" => ActionResult::Declined {
                 reason: words[1..].join(" ").into(),

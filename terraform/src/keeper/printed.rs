@@ -49,7 +49,10 @@ impl Printed {
 /// A line for people: what a structured one says, unless it is there for the provider's developers only.
 fn line(line: &str) -> Option<String> {
     let Ok(Value::Object(entry)) = serde_json::from_str(line) else {
-        return Some(line.to_owned()).filter(|line| !line.trim().is_empty());
+        // Go's logger puts a date and a time before the level.
+        let mut first = line.split_whitespace().take(3);
+        let is_detail = first.any(|word| matches!(word, "[DEBUG]" | "[TRACE]"));
+        return (!is_detail && !line.trim().is_empty()).then(|| line.to_owned());
     };
     let text = |name: &str| entry.get(name).and_then(Value::as_str);
     let Some(message) = text("@message") else {
@@ -71,6 +74,7 @@ mod tests {
     #[test]
     fn a_panic_is_told_from_its_beginning_and_else_the_end_of_what_people_should_know() {
         let printed = Printed::default();
+        printed.add(b"2025/01/02 03:04:05 [DEBUG] waiting\n[TRACE] more\n");
         assert_eq!(printed.told(), "");
         printed.add(b"{\"@level\":\"debug\",\"@message\":\"details\"}\n");
         printed.add(

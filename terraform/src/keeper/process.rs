@@ -27,7 +27,7 @@ use super::message::Order;
 use super::printed::Printed;
 use super::start_error::{StartError, StartProblem};
 use crate::companion::START_WORD;
-use crate::connection::{call, connect};
+use crate::connection::{call, collect, connect};
 use crate::wire::{Empty, StdioData};
 
 /// By which a provider knows that a host has started it, and not a person.
@@ -158,7 +158,12 @@ impl Process {
     /// Passes a call on. An error of the connection tells how the provider has ended.
     pub(super) async fn call(&self, path: &str, request: Bytes) -> Result<Bytes, Status> {
         use std::error::Error as _;
-        match call(&self.channel, path, Request::new(request)).await {
+        let request = Request::new(request);
+        let answer = match path.ends_with("/ListResource") {
+            true => collect(&self.channel, path, request).await,
+            false => call(&self.channel, path, request).await,
+        };
+        match answer {
             Ok(answer) => Ok(answer.into_inner()),
             // The provider itself has answered so.
             Err(status) if status.source().is_none() => Err(status),

@@ -1,11 +1,11 @@
 //! What became of a call whose engine was lost.
 //!
 //! The process that carried it out has outlived the engine, and keeps the answer on its host. Where that is not known any more, an
-//! object is looked for by what names it for good, as far as the provider has said what that is and the configuration gives it.
+//! object is looked for by what names it for good, as far as the configuration gives that.
 
 use std::collections::BTreeMap;
 
-use anneal_provider::{CallContext, Failure, FailureClass, PropertyPath, Values};
+use anneal_provider::{CallContext, Failure, FailureClass, Values};
 
 use super::{ID, Resource, There};
 use crate::client::{CallError, Outcome};
@@ -13,6 +13,17 @@ use crate::plan::differences;
 use crate::said::complaint;
 use crate::value::{Type, Value};
 use crate::wire::{IdentityAttribute, ResourceIdentityData};
+
+/// Where a type has no identity, the first of these that is declared is tried as the id to import by.
+const NAMES: [&str; 4] = ["name", "bucket", "identifier", "function_name"];
+
+/// What a search by an object's declaration has come to.
+enum Search {
+    Found(There),
+    Absent,
+    /// Why nobody can tell.
+    Open(String),
+}
 
 impl Resource<'_> {
     /// What a lost create has made; none if there is nothing. `wanted`: what it was to make, if that is known.
@@ -91,18 +102,11 @@ impl Resource<'_> {
         let Ok(config) = self.config(wanted, &[]) else {
             return Ok(None);
         };
-        let Some(identity) = self.identity(&config).await? else {
+        let Search::Found(there) = self.search(wanted, config).await? else {
             return Ok(None);
         };
-        let there = match self.find("", Some(identity)).await {
-            Ok(Some(there)) => there,
-            Err(failure) if failure.class != FailureClass::Permanent => return Err(failure),
-            // Many providers say by an error that there is nothing to import.
-            Ok(None) | Err(_) => return Ok(None),
-        };
-        let contradiction = self.contradiction(&there, wanted, config).await?;
-        Ok(match (contradiction, there.state.get(ID)) {
-            (None, Some(Value::String(id))) => Some(id.clone()),
+        Ok(match there.state.get(ID) {
+            Some(Value::String(id)) => Some(id.clone()),
             _ => None,
         })
     }
@@ -117,38 +121,68 @@ impl Resource<'_> {
             return cannot_tell("");
         };
         let config = self.config(wanted, &[])?;
-        let Some(identity) = self.identity(&config).await? else {
-            return cannot_tell("; what is declared of it does not say by what it could be found");
-        };
-        let found = match self.find("", Some(identity)).await {
-            Ok(found) => found,
-            Err(failure) => return cannot_tell(&format!("; looked for: {}", failure.message)),
-        };
-        let Some(there) = found else {
-            return Ok(None);
-        };
-        match self.contradiction(&there, wanted, config).await? {
-            None => Ok(Some(there)),
-            Some(path) => cannot_tell(&format!(
-                "; something has its name, with another {path}: it may be somebody else's"
-            )),
+        let mut search = self.search(wanted, config.clone()).await?;
+        // If the last resort fails too, a person looks.
+        if matches!(search, Search::Open(_))
+            && let Ok(Some(there)) = self.listed(&config).await
+        {
+            search = self.if_as_declared(there, wanted, config).await?;
+        }
+        match search {
+            Search::Found(there) => Ok(Some(there)),
+            Search::Absent => Ok(None),
+            Search::Open(more) => cannot_tell(&format!("; {more}")),
         }
     }
 
-    /// A declared property that an object has otherwise. Of some attributes nobody can know how they were made, so what says nothing
+    /// Looks for an object by its identity, or else by its name. A name may not be what the type is imported by: that nothing is found
+    /// by it proves nothing, and neither does an error.
+    async fn search(&self, wanted: &Values, config: Value) -> Result<Search, Failure> {
+        let mut names = NAMES.iter();
+        let name = names.find_map(|key| Some((key, wanted.get(*key)?.as_str()?)));
+        let there = match (self.identity(&config).await?, name) {
+            (Some(identity), _) => match self.find("", Some(identity)).await {
+                Ok(Some(there)) => there,
+                Ok(None) => return Ok(Search::Absent),
+                // Many providers say by an error that there is nothing to import.
+                Err(failure) if failure.class == FailureClass::Permanent => {
+                    return Ok(Search::Open(format!("looked for: {}", failure.message)));
+                }
+                Err(failure) => return Err(failure),
+            },
+            (None, Some((key, name))) => match self.find(name, None).await {
+                Ok(Some(there)) if there.state.get(key) == config.get(key) => there,
+                Err(failure) if failure.class == FailureClass::Quota => return Err(failure),
+                _ => return Ok(Search::Open(format!("nothing is found by its {key}"))),
+            },
+            (None, None) => {
+                let why = "what is declared of it does not say by what it could be found";
+                return Ok(Search::Open(why.to_owned()));
+            }
+        };
+        self.if_as_declared(there, wanted, config).await
+    }
+
+    /// Somebody else may have made an object of that name. Of some attributes nobody can know how they were made, so what says nothing
     /// is no contradiction.
-    async fn contradiction(
+    async fn if_as_declared(
         &self,
-        there: &There,
+        there: There,
         wanted: &Values,
         config: Value,
-    ) -> Result<Option<PropertyPath>, Failure> {
-        let planned = self.plan(Some(there), config).await?;
+    ) -> Result<Search, Failure> {
+        let planned = self.plan(Some(&there), config).await?;
         let differences = differences(&self.schema.block, &there.state, &planned.state);
-        Ok(differences.into_iter().find_map(|(path, found, _)| {
+        let contradiction = differences.iter().find(|(path, found, _)| {
             let is_declared = path.top().is_some_and(|name| wanted.contains_key(name));
-            (is_declared && !found.is_null()).then_some(path)
-        }))
+            is_declared && !found.is_null()
+        });
+        Ok(match contradiction {
+            None => Search::Found(there),
+            Some((path, ..)) => Search::Open(format!(
+                "something has its name, with another {path}: it may be somebody else's"
+            )),
+        })
     }
 
     /// What names the object for good, if the provider says what that is, and all of it is declared.

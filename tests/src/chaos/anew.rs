@@ -96,22 +96,32 @@ impl Run {
 
     /// Does as `stack explain` asks of a person: looks into the cloud, and says whether a provider has made the object.
     pub(super) async fn resolve_holds(&mut self, stack: &v1::Stack) -> Result<(), Failure> {
-        if stack.counts.is_none_or(|counts| counts.on_hold == 0) {
+        if stack.counts.is_none_or(|it| it.on_hold == 0) && !stack.stuck && stack.status != "failed"
+        {
             return Ok(());
         }
         let name = StackName::within(&stack.namespace, &stack.name);
         let all = self.client.list_resources(&name, Read::default(), true);
         let all = all.all().await.map_err(|error| error.to_string())?;
         let inventory = self.cloud.inventory().await?;
-        for held in all.iter().filter(|it| it.phase == "on_hold") {
+        // What is unwanted may be on hold too. Of all else the word of a person is refused.
+        for held in all
+            .iter()
+            .filter(|it| matches!(&*it.phase, "on_hold" | "unwanted"))
+        {
             let there = inventory.iter().find(|object| {
                 let place = (&object.body.stack, &object.body.name);
                 is_by_provider(&object.instance) && place == (&stack.name, &held.name)
             });
-            let verdict = there.map_or("--absent".to_owned(), |it| format!("--present={}", it.id));
-            self.say(&format!("{name}/{} is on hold: {verdict}", held.name));
-            self.command_once(&["resource", "resolve", &stack.name, &held.name, &verdict])
-                .await?;
+            // It is refused if that object is another instance's.
+            let present = there.map(|it| format!("--present={}", it.id));
+            for verdict in present.into_iter().chain(["--absent".to_owned()]) {
+                let words = ["resource", "resolve", &stack.name, &held.name, &verdict];
+                if self.command_once(&words).await?.code == 0 {
+                    self.say(&words.join(" "));
+                    break;
+                }
+            }
         }
         Ok(())
     }

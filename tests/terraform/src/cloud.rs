@@ -99,6 +99,14 @@ impl Cloud {
         Ok(there.map(|there| updated(object, &there)))
     }
 
+    /// All objects, each filled into `empty`.
+    pub(crate) async fn list(&self, empty: &Value) -> Result<Vec<Value>, String> {
+        let request = self.client.post(format!("{}/control/inventory", self.url));
+        let (_, told) = answered(request).await?;
+        let all: Vec<Json> = serde_json::from_str(&told).map_err(|error| error.to_string())?;
+        Ok(all.iter().map(|there| updated(empty, there)).collect())
+    }
+
     /// The object that has a name.
     pub(crate) async fn find(&self, object: &Value) -> Result<Option<Value>, String> {
         let found = self.call(Method::GET, "", object, None).await?;

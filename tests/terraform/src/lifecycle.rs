@@ -5,10 +5,11 @@ use anneal_terraform::value::{Type, Value};
 use anneal_terraform::wire::{
     ApplyResourceChangeRequest, ApplyResourceChangeResponse, AttributePath, ConfigureRequest,
     Diagnostic, DiagnosticsResponse, DynamicValue, ImportResourceStateRequest,
-    ImportResourceStateResponse, ImportedResource, PlanResourceChangeRequest,
-    PlanResourceChangeResponse, ReadDataSourceRequest, ReadDataSourceResponse, ReadResourceRequest,
-    ReadResourceResponse, ResourceIdentityData, Selector, Severity, Step,
-    UpgradeResourceStateRequest, UpgradeResourceStateResponse, ValidateConfigRequest,
+    ImportResourceStateResponse, ImportedResource, ListResourceEvent, ListResourceRequest,
+    PlanResourceChangeRequest, PlanResourceChangeResponse, ReadDataSourceRequest,
+    ReadDataSourceResponse, ReadResourceRequest, ReadResourceResponse, ResourceIdentityData,
+    Selector, Severity, Step, UpgradeResourceStateRequest, UpgradeResourceStateResponse,
+    ValidateConfigRequest,
 };
 use bytes::Bytes;
 use tokio::sync::RwLock;
@@ -95,6 +96,12 @@ impl Provider {
         let check = || {
             let (_, of) = self.schema(&request.type_name)?;
             let config = received(request.config.as_ref(), &of)?;
+            let able = request.client_capabilities.as_ref();
+            if text(&config, "password").is_some()
+                && !able.is_some_and(|it| it.write_only_attributes_allowed)
+            {
+                return Err(problem("this client would keep it", Some("password")));
+            }
             Ok(match number(&config, "value") {
                 Some(value) if value > VALUE_MAX => {
                     problem(format!("{value} is more than {VALUE_MAX}"), Some("value"))
@@ -286,16 +293,50 @@ impl Provider {
 
     /// The id of what has a name; of what nobody has if there is none.
     async fn id_of(&self, identity: &ResourceIdentityData) -> Read<String> {
-        let of = Type::Object(
-            ["name", "stack"]
-                .map(|name| (name.to_owned(), Type::String))
-                .into(),
-        );
+        let of = identity_type();
         let identity = received(identity.identity_data.as_ref(), &of)?;
-        let found = self.cloud().await.find(&identity).await;
+        self.id_by(&identity).await
+    }
+
+    async fn id_by(&self, identity: &Value) -> Read<String> {
+        let found = self.cloud().await.find(identity).await;
         let found = found.map_err(|error| problem(error, None))?;
         let id = found.as_ref().and_then(|found| text(found, "id"));
         Ok(id.unwrap_or("nobody's").to_owned())
+    }
+
+    pub(crate) async fn list(&self, request: &ListResourceRequest) -> Vec<ListResourceEvent> {
+        let listed = async {
+            let (schema, of) = self.schema(&request.type_name)?;
+            let all = self.cloud().await.list(&schema.block.empty()).await;
+            let event = |state: &Value| {
+                let part = |name: &str| {
+                    (
+                        name.to_owned(),
+                        state.get(name).cloned().unwrap_or(Value::Null),
+                    )
+                };
+                let identity = Value::Map(["name", "stack"].map(part).into());
+                ListResourceEvent {
+                    identity: Some(ResourceIdentityData {
+                        identity_data: sent(&identity, &identity_type()),
+                    }),
+                    resource_object: sent(state, &of).filter(|_| request.include_resource_object),
+                    diagnostics: Vec::new(),
+                }
+            };
+            Ok(all
+                .map_err(|error| problem(error, None))?
+                .iter()
+                .map(event)
+                .collect())
+        };
+        listed.await.unwrap_or_else(|diagnostics| {
+            vec![ListResourceEvent {
+                diagnostics,
+                ..ListResourceEvent::default()
+            }]
+        })
     }
 
     pub(crate) async fn import(
@@ -304,6 +345,10 @@ impl Provider {
     ) -> ImportResourceStateResponse {
         let id = match &request.identity {
             Some(identity) => self.id_of(identity).await,
+            None if std::env::var("REHEARSAL_IDENTITY").is_ok_and(|said| said == "name") => {
+                let named = [("name".to_owned(), Value::String(request.id))];
+                self.id_by(&Value::Map(named.into())).await
+            }
             None => Ok(request.id),
         };
         match id.and_then(|id| Ok((id, self.schema(&request.type_name)?))) {
@@ -386,4 +431,12 @@ fn give_unknown(planned: &mut Value, config: &Value, is_new: bool) {
     {
         set(address, "code", Value::Unknown);
     }
+}
+
+fn identity_type() -> Type {
+    Type::Object(
+        ["name", "stack"]
+            .map(|name| (name.to_owned(), Type::String))
+            .into(),
+    )
 }

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `REHEARSAL_PROTOCOL` | the version of the protocol that it speaks: `5`, or `6` |
 //! | `REHEARSAL_START` | how it fails at its start: `garbage`, `silent`, `panic`, or `old` for a protocol that nobody speaks any more |
-//! | `REHEARSAL_IDENTITY` | `none`: it can't say by what objects are known for good |
+//! | `REHEARSAL_IDENTITY` | `none`: it can't say by what objects are known for good; `name`: neither, and it imports them by their names; `listed`: neither, and it lists them |
 //! | `REHEARSAL_TYPES` | so many more resource types, for schemas as large as those of the largest clouds |
 //! | `REHEARSAL_CALLS` | a file that gets a line for each call: the process, and the method |
 //!

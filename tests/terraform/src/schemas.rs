@@ -225,3 +225,12 @@ pub(crate) fn identity_schemas() -> IdentitySchemasResponse {
         diagnostics: Vec::new(),
     }
 }
+
+/// The types whose objects can be listed, each without any filter.
+pub(crate) fn listings() -> BTreeMap<String, Schema> {
+    let lists = std::env::var("REHEARSAL_IDENTITY").is_ok_and(|said| said == "listed");
+    lists
+        .then(|| (THING.to_owned(), Schema::default()))
+        .into_iter()
+        .collect()
+}

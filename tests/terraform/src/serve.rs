@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anneal_terraform::wire::{
-    Empty, PrepareProviderConfigResponse, StdioData, StopResponse, ValidateProviderConfigRequest,
-    ValidateProviderConfigResponse,
+    Empty, ListResourceRequest, PrepareProviderConfigResponse, StdioData, StopResponse,
+    ValidateProviderConfigRequest, ValidateProviderConfigResponse,
 };
 use axum::Router;
 use axum::body::Body;
@@ -122,6 +122,7 @@ async fn answer(
         "GetResourceIdentitySchemas" if has_identities() => {
             call!(request, async |Empty {}| identity_schemas())
         }
+        "ListResource" => list(provider, request).await,
         "ReadDataSource" => call!(request, async |asked| provider.read_data(asked).await),
         "Stop" | "StopProvider" => call!(request, async |Empty {}| StopResponse::default()),
         _ => Status::unimplemented(path).into_http(),
@@ -131,7 +132,7 @@ async fn answer(
 
 /// Whether it is young enough to say by what objects are known.
 fn has_identities() -> bool {
-    std::env::var_os("REHEARSAL_IDENTITY").is_none_or(|said| said != "none")
+    std::env::var_os("REHEARSAL_IDENTITY").is_none()
 }
 
 /// What is printed from now on: nothing, for as long as somebody listens.
@@ -142,4 +143,22 @@ async fn stdio(request: Request) -> tonic::codegen::http::Response<tonic::body::
     });
     let mut grpc = tonic::server::Grpc::new(ProstCodec::default());
     grpc.server_streaming(nothing, request).await
+}
+
+async fn list(
+    provider: &Provider,
+    request: Request,
+) -> tonic::codegen::http::Response<tonic::body::Body> {
+    let all = tower::service_fn(async |asked: tonic::Request<ListResourceRequest>| {
+        let all = provider
+            .list(asked.get_ref())
+            .await
+            .into_iter()
+            .map(Ok::<_, Status>);
+        Ok::<_, Status>(tonic::Response::new(tokio_stream::iter(
+            all.collect::<Vec<_>>(),
+        )))
+    });
+    let mut grpc = tonic::server::Grpc::new(ProstCodec::default());
+    grpc.server_streaming(all, request).await
 }

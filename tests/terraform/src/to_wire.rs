@@ -16,6 +16,7 @@ macro_rules! schemas {
                     provider: Some(schema(&all.config)),
                     resource_schemas: all.resources.iter().map(named).collect(),
                     data_source_schemas: all.data_sources.iter().map(named).collect(),
+                    list_resource_schemas: crate::schemas::listings().iter().map(named).collect(),
                     diagnostics: Vec::new(),
                     server_capabilities: Some(ServerCapabilities {
                         plan_destroy: all.plans_deletions,

@@ -89,6 +89,7 @@ impl ApplyContext<'_> {
             on_hold: false,
             drift: None,
             said_well: false,
+            replaced_along: false,
             assignment: None,
             effect: None,
             awaits: None,

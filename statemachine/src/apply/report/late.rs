@@ -239,6 +239,7 @@ fn blank(resource: ResourceId, origin: InstanceId) -> InstanceRow {
         lost_once: false,
         on_hold: false,
         said_well: false,
+        replaced_along: false,
         drift: None,
         assignment: None,
         effect: None,

@@ -43,7 +43,20 @@ fn lose_the_machine(stage: &mut Stage) {
 
 #[test]
 fn what_a_lost_machine_has_made_is_found_by_what_names_it() {
-    let mut stage = Stage::new(3, &[]);
+    is_found(Stage::new(3, &[]));
+}
+
+#[test]
+fn without_an_identity_it_is_imported_by_its_name() {
+    is_found(Stage::new(3, &[("REHEARSAL_IDENTITY", "name")]));
+}
+
+#[test]
+fn where_the_cloud_chooses_ids_it_is_found_in_a_listing() {
+    is_found(Stage::new(3, &[("REHEARSAL_IDENTITY", "listed")]));
+}
+
+fn is_found(mut stage: Stage) {
     lose_the_machine(&mut stage);
     stage.converges("stack");
     let shown = stage.anneal().json(&["resource", "show", "stack", "slow"]);

@@ -96,3 +96,18 @@ fn what_a_lost_cluster_has_made_is_adopted_by_its_identity_if_it_is_as_declared(
     assert_ne!(now[1], other, "it may be somebody else's");
     assert_eq!((stage.made().len(), stage.deleted().len()), (3, 0));
 }
+
+#[test]
+fn what_another_stack_has_is_not_adopted() {
+    let stage = Stage::new(1, &[]);
+    stage.declare(
+        "stack",
+        "  it: { type: rehearsal_thing, properties: { name: it } }\n",
+    );
+    let anneal = stage.anneal();
+    anneal.ok(&["up", "stack.yaml"]);
+    anneal.ok(&["stack", "create", "other", "-f", "stack.yaml", "--adopt"]);
+    stage.is_explained(&["stack", "events", "other"], &["is held by"]);
+    anneal.ok(&["stack", "delete", "other", "--wait=90s"]);
+    assert_eq!(stage.deleted(), [""; 0]);
+}

@@ -3,4 +3,5 @@
 mod calls;
 mod imports;
 mod programs;
+mod replacing;
 mod stage;

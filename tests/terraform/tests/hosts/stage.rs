@@ -168,7 +168,16 @@ impl Stage {
         })
     }
 
-    fn done(&self, what: impl Fn(Did) -> Option<String>) -> Vec<String> {
+    /// How many things were made before the first was deleted.
+    pub(crate) fn made_before_a_deletion(&self) -> usize {
+        let all = self.done(Some).into_iter();
+        let before = all.take_while(|did| !matches!(did, Did::Deleted { .. }));
+        before
+            .filter(|did| matches!(did, Did::Created { .. }))
+            .count()
+    }
+
+    fn done<T>(&self, what: impl Fn(Did) -> Option<T>) -> Vec<T> {
         let journal = read_journal(&self.path("cloud.jsonl")).expect("a journal");
         let done = journal.into_iter().filter_map(|record| match record.what {
             Happened::Effect(did) => what(did),

@@ -1,0 +1,137 @@
+//! Which objects are replaced along with one that is deleted before its successor is made. Of Terraform's types only the provider's plan
+//! can tell, so the engine asks just as a preview does.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use anneal_provider::{Registry, is_hosted};
+use anneal_statemachine::{
+    StateMachine,
+    command::ReplacementPolicy,
+    id::{InstanceId, ResourceId, StackId, Text},
+    row::Observed,
+    view::Phase,
+};
+
+use super::walk::Walk;
+use crate::{replica::Replica, submit::Stored as _};
+
+/// The objects that can't outlive another.
+#[derive(Default)]
+pub(crate) struct Along {
+    pub(crate) instances: Vec<InstanceId>,
+    /// One of them is to stay until its own successor is there.
+    pub(crate) create_first: bool,
+}
+
+/// Whether an instance that is to be replaced would be deleted from under an object of Terraform's providers.
+pub(crate) fn may_take_along(state: &StateMachine, id: InstanceId, may_share_name: bool) -> bool {
+    let Some(instance) = state.instance(id) else {
+        return false;
+    };
+    let goes_first = match replacement(state, instance.row.resource) {
+        ReplacementPolicy::ByType => may_share_name,
+        ReplacementPolicy::DeleteFirst => true,
+        ReplacementPolicy::CreateFirst => false,
+    };
+    let above = state.required_by(instance.row.resource);
+    let mut types = above.filter_map(|above| state.glance(above)?.type_name());
+    goes_first && types.any(|type_name| is_hosted(type_name))
+}
+
+/// Asks the providers. Blocks.
+///
+/// # Errors
+/// Why that can't be told now. Nothing is to be deleted on a guess.
+pub(crate) fn replaced_along(
+    registry: &Registry,
+    replica: &Replica,
+    stack: StackId,
+    resource: &Text,
+) -> Result<Along, String> {
+    let called = replica.read(|state| {
+        let row = state.stack(stack)?.row;
+        Some((row.namespace.clone(), row.name.clone()))
+    });
+    let Some(now) = called.and_then(|(namespace, name)| replica.stack(&namespace, &name)) else {
+        return Ok(Along::default());
+    };
+    let mut ahead = Forecast {
+        walk: Walk::of_stored(registry, replica, Some(now)).map_err(|it| it.to_string())?,
+        stack,
+        begun: BTreeSet::from([resource.clone()]),
+    };
+    ahead.weigh_one(resource, true)?;
+    let mut going = BTreeSet::new();
+    let mut queue = VecDeque::from(replica.dependents(stack, resource));
+    while let Some(name) = queue.pop_front() {
+        if !going.contains(&name) && ahead.is_replaced(&name)? {
+            queue.extend(replica.dependents(stack, &name));
+            going.insert(name);
+        }
+    }
+    Ok(replica.read(|state| {
+        let mut ids = going
+            .iter()
+            .filter_map(|name| state.resource_named(stack, name));
+        let current = |id| Some(state.resource(id)?.current?.id);
+        Along {
+            instances: ids.clone().filter_map(current).collect(),
+            create_first: ids.any(|id| replacement(state, id) == ReplacementPolicy::CreateFirst),
+        }
+    }))
+}
+
+/// Weighs resources, each after all that it requires and that is not settled: other changes may be under way beside this one.
+struct Forecast<'a> {
+    walk: Walk<'a>,
+    stack: StackId,
+    begun: BTreeSet<Text>,
+}
+
+impl Forecast<'_> {
+    fn is_replaced(&mut self, name: &Text) -> Result<bool, String> {
+        let mut open = vec![(name.clone(), false)];
+        while let Some((name, is_due)) = open.pop() {
+            if is_due {
+                self.weigh_one(&name, false)?;
+            } else if self.begun.insert(name.clone()) {
+                let replica = self.walk.replica();
+                let first = replica.read(|state| unsettled_below(state, self.stack, &name))?;
+                open.push((name, true));
+                open.extend(first.into_iter().map(|name| (name, false)));
+            }
+        }
+        let weighed = self.walk.weighed(name);
+        Ok(weighed.is_some_and(|(it, type_name)| it.action == "replace" && is_hosted(type_name)))
+    }
+
+    fn weigh_one(&mut self, name: &Text, is_replaced: bool) -> Result<(), String> {
+        let weighed = self.walk.weigh_next(name, is_replaced);
+        weighed.map_err(|error| error.to_string())?;
+        let weighed = self.walk.weighed(name);
+        match weighed.and_then(|(it, _)| it.unplanned.as_ref()) {
+            Some(why) => Err(format!("{name}: {why}")),
+            None => Ok(()),
+        }
+    }
+}
+
+/// # Errors
+/// One of them is in doubt. Its values would be taken for unknown, and may well stay as they are.
+fn unsettled_below(state: &StateMachine, stack: StackId, name: &str) -> Result<Vec<Text>, String> {
+    let id = state.resource_named(stack, name);
+    let below = id.map(|id| state.requires(id)).unwrap_or_default();
+    let below = below.iter().filter_map(|id| state.resource(*id));
+    below
+        .filter(|it| it.phase != Some(Phase::Settled))
+        .map(|it| match it.current.map(|current| current.row.observed) {
+            Some(Observed::Unknown) => Err(format!("{} has to be looked at first", it.name)),
+            _ => Ok(it.name.clone()),
+        })
+        .collect()
+}
+
+fn replacement(state: &StateMachine, id: ResourceId) -> ReplacementPolicy {
+    let policy = state.resource(id).and_then(|it| it.policy);
+    policy.map(|it| it.replacement).unwrap_or_default()
+}
