@@ -29,8 +29,10 @@ impl Printed {
     pub(super) fn told(&self) -> String {
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let text = String::from_utf8_lossy(kept.make_contiguous()).into_owned();
+        // The rest of a line whose beginning was dropped does not tell whom it was for.
+        let cut = usize::from(kept.len() == KEPT_BYTES);
         drop(kept);
-        let lines: Vec<String> = text.lines().filter_map(line).collect();
+        let lines: Vec<String> = text.lines().skip(cut).filter_map(line).collect();
         let panic = lines
             .iter()
             .position(|line| LAST_WORDS.iter().any(|begin| line.starts_with(begin)));
@@ -51,7 +53,7 @@ fn line(line: &str) -> Option<String> {
     let Ok(Value::Object(entry)) = serde_json::from_str(line) else {
         // Go's logger puts a date and a time before the level.
         let mut first = line.split_whitespace().take(3);
-        let is_detail = first.any(|word| matches!(word, "[DEBUG]" | "[TRACE]"));
+        let is_detail = first.any(|word| matches!(word, "[INFO]" | "[DEBUG]" | "[TRACE]"));
         return (!is_detail && !line.trim().is_empty()).then(|| line.to_owned());
     };
     let text = |name: &str| entry.get(name).and_then(Value::as_str);
@@ -82,6 +84,7 @@ mod tests {
         );
         assert_eq!(printed.told(), "no region: none set\nplain");
         printed.add(&[b'x'; 2 * KEPT_BYTES]);
+        assert_eq!(printed.told(), "");
         printed.add(b"\npanic: out of luck\n\ngoroutine 1 [running]:\n");
         printed.add(&b"main.main()\n".repeat(1_000));
         let told = printed.told();
