@@ -40,7 +40,6 @@ export function picture({ ref, stack, checked, signal }, place) {
   let isDue = true;
   let drawnAt = 0;
   let took = 0;
-  let explainedAt = 0;
   /** @type {import("./types.js").Resource[]} */
   let drifted = [];
   /** How many the stack had when those were sought. */
@@ -110,17 +109,20 @@ export function picture({ ref, stack, checked, signal }, place) {
     ];
   }
 
+  // Of a large stack, the words are there before the picture.
+  repeat(signal, async () => {
+    const status = stack()?.status;
+    if (!status || status === "converged" || status === "deleted" || open) return PICTURE_PAUSE_MS;
+    explained = await explain(ref, overview, signal);
+    draw();
+    return PAUSE_MS;
+  }).catch((error) => put(why, refusal(error)));
+
   // The picture is asked for when something has happened, and not followed as a stream: a browser has six connections to a member
   // over plain HTTP, for all its windows together.
   repeat(signal, async () => {
     const now = stack();
     if (now?.status === "deleted") return PAUSE_MS;
-    // Of a large stack, the words are there before the picture.
-    if (now && now.status !== "converged" && !open && Date.now() - explainedAt > PAUSE_MS) {
-      explained = await explain(ref, overview, signal);
-      explainedAt = Date.now();
-      draw();
-    }
     if (
       (isDue && Date.now() - drawnAt > 2 * took) ||
       Date.now() - drawnAt > Math.max(LONGEST_PAUSE_MS, 20 * took)

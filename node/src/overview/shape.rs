@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
-    id::{Revision, StackId, Text},
+    digest::Digest,
+    id::{ResourceId, Revision, StackId, Text},
 };
 
 use super::{
@@ -17,11 +18,9 @@ use super::{
 };
 use crate::replica::Replica;
 
-/// Resources that are folded under one lock. A writer waits some milliseconds for that; with fewer, a busy writer would keep the
+/// Resources that are read under one lock. A writer waits some milliseconds for that; with fewer, a busy writer would keep the
 /// reader waiting for seconds in all.
-const FOLDED_AT_ONCE: usize = 10_000;
-/// The same for those whose phases are counted.
-const COUNTED_AT_ONCE: usize = 100_000;
+const AT_ONCE: usize = 50_000;
 
 /// A graph, laid out.
 pub(super) struct Shape {
@@ -60,17 +59,11 @@ impl Shape {
         let began = Instant::now();
         let (version, index) =
             replica.read_at(|state, index| Some((Version::of(state, index, stack)?, index)))?;
-        let mut folds = Folds::new(usize::try_from(version.resources).unwrap_or_default());
-        let mut after = None;
-        while let Some(last) = replica.read(|state| fold(state, stack, after.as_ref(), &mut folds))
-        {
-            after = Some(last);
-        }
-        let mut graph = folds.fold();
+        let mut graph = fold(replica, stack);
         if graph.nodes.len() > 1 {
-            for from in (0..graph.members.len()).step_by(FOLDED_AT_ONCE) {
+            for from in (0..graph.members.len()).step_by(AT_ONCE) {
                 replica.read(|state| {
-                    graph.connect(from..from + FOLDED_AT_ONCE, |id| state.requires(id));
+                    graph.connect(from..from + AT_ONCE, |id| state.requires(id));
                 });
             }
         }
@@ -97,7 +90,7 @@ impl Shape {
     /// The picture, with the phases as they are now.
     pub(super) fn coloured(&self, replica: &Replica) -> v1::Overview {
         let mut phases = Phases::new(self.graph.nodes.len());
-        for members in self.graph.members.chunks(COUNTED_AT_ONCE) {
+        for members in self.graph.members.chunks(AT_ONCE) {
             replica.read(|state| {
                 for (id, node) in members {
                     if let Some(resource) = state.glance(*id)
@@ -130,22 +123,50 @@ impl Shape {
     }
 }
 
-/// Takes in the next resources by name; the last of them, if there were any.
-fn fold(
-    state: &StateMachine,
-    stack: StackId,
-    after: Option<&Text>,
-    folds: &mut Folds,
-) -> Option<Text> {
-    let mut last = None;
-    for id in state.resources_after(stack, after).take(FOLDED_AT_ONCE) {
-        let Some(resource) = state.glance(id) else {
-            continue;
-        };
-        last = Some(resource.name);
-        if let Some(type_name) = resource.phase.and_then(|_| resource.type_name()) {
-            folds.take(id, resource.name, type_name);
+fn fold(replica: &Replica, stack: StackId) -> Graph {
+    let mut resources: Vec<(ResourceId, Text)> = Vec::new();
+    let mut definitions: Vec<(Digest, usize)> = Vec::new();
+    let mut after: Option<Text> = None;
+    loop {
+        after = replica.read(|state| {
+            let mut last = None;
+            for id in state.resources_after(stack, after.as_ref()).take(AT_ONCE) {
+                let Some(resource) = state.glance(id) else {
+                    continue;
+                };
+                last = Some(resource.name);
+                if let Some(definition) = resource.phase.and(resource.definition()) {
+                    definitions.push((definition, resources.len()));
+                    resources.push((id, resource.name.clone()));
+                }
+            }
+            last.cloned()
+        });
+        if after.is_none() {
+            break;
         }
     }
-    last.cloned()
+    let mut folds = Folds::new(resources.len());
+    for ((id, name), type_name) in resources.into_iter().zip(types(replica, definitions)) {
+        if let Some(type_name) = type_name {
+            folds.take(id, &name, &type_name);
+        }
+    }
+    folds.fold()
+}
+
+/// The type of each definition, at the position that stands beside it. Searched for in the order of digests, each is near the one before
+/// in memory, which spares most misses of the processor's cache.
+fn types(replica: &Replica, mut definitions: Vec<(Digest, usize)>) -> Vec<Option<Text>> {
+    let mut types = vec![None; definitions.len()];
+    definitions
+        .sort_unstable_by_key(|(Digest([one, two, ..]), _)| u16::from_be_bytes([*one, *two]));
+    for some in definitions.chunks(AT_ONCE) {
+        replica.read(|state| {
+            for (digest, at) in some {
+                types[*at] = state.definition(*digest).map(|(name, _)| name.clone());
+            }
+        });
+    }
+    types
 }

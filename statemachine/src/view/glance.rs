@@ -1,6 +1,7 @@
 //! The least that can be said of a resource, for those who pass over a million of them.
 
 use crate::StateMachine;
+use crate::digest::Digest;
 use crate::id::{ResourceId, StackId, Text};
 use crate::state::{Resource, State};
 use crate::view::Phase;
@@ -17,16 +18,24 @@ pub struct Glance<'s> {
 }
 
 impl<'s> Glance<'s> {
-    /// The type that is desired, or else that of what is left. Costs a search among all definitions.
-    pub fn type_name(&self) -> Option<&'s Text> {
-        let Self {
-            resource, state, ..
-        } = *self;
-        let definition = resource.definition().or_else(|| {
+    /// The definition that is desired, or else that of what is left.
+    pub fn definition(&self) -> Option<Digest> {
+        let resource = self.resource;
+        resource.definition().or_else(|| {
             let left = resource.current.or_else(|| resource.deposed().next_back());
-            Some(state.instance(left?).row.definition)
-        });
-        Some(&state.catalogue.definition(definition?).type_name)
+            Some(self.state.instance(left?).row.definition)
+        })
+    }
+
+    /// Its type. Costs a search among all definitions.
+    pub fn type_name(&self) -> Option<&'s Text> {
+        Some(
+            &self
+                .state
+                .catalogue
+                .definition(self.definition()?)
+                .type_name,
+        )
     }
 }
 
