@@ -58,6 +58,26 @@ def book(name: str, size: int) -> str:
     return name
 
 
+@anneal.step(undo=lambda hall, guest: note(f"{guest} left {hall}"))
+def seat(hall: str, guest: str, row: int = 1) -> dict[str, str]:
+    note(f"{guest} sits in row {row}")
+    return {"hall": hall, "guest": guest}
+
+
+@anneal.step(undo=lambda seated: note(f"cleared for {seated['guest']}"))
+def serve(seated: dict[str, str]) -> None:
+    note(f"served {seated['guest']}")
+
+
+def close(shelf: dict[str, str], room: str, *, force: bool = False) -> None:
+    note(f"closed {shelf['name']} in {room}, force={force}")
+
+
+@anneal.step(update=lambda size: note(f"resized to {size}"), undo=close)
+def make_shelf(name: str, size: int, room: str = "cellar") -> dict[str, object]:
+    return {"name": name, "size": size, "room": room}
+
+
 @anneal.step
 def announce(name: str) -> None:
     note(f"announced {name}")
@@ -105,3 +125,34 @@ def keep(number: int) -> int:
 @anneal.step(secret="card")
 def pay(card: str) -> int:
     return len(card)
+
+
+@anneal.step(timeout=600)
+def deadline(ctx: anneal.Context) -> float:
+    return ctx.deadline
+
+
+@anneal.step
+def leave_a_set(ctx: anneal.Context) -> None:
+    ctx.made({1, 2})
+    raise ValueError("half-way")
+
+
+@anneal.step(read=lambda thing: (WORLD / thing["id"]).exists())
+def find_by_result(ctx: anneal.Context) -> dict[str, str]:
+    is_first = not (WORLD / "journal").exists()
+    thing = make(ctx.key, "thing")
+    if is_first:
+        raise TimeoutError
+    return thing
+
+
+@anneal.step(read=lambda: None)
+def find_nothing() -> None:
+    note("tried")
+    raise ValueError("no such thing")
+
+
+@anneal.step(read=lambda: True)
+def find_anyway() -> None:
+    raise anneal.Fail("it is somebody else's")

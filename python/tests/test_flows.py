@@ -6,6 +6,7 @@ import os
 import pty
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -70,8 +71,9 @@ def program(name: str, body: str) -> Path:
     return path
 
 
-def run(path: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([sys.executable, str(path), *arguments], capture_output=True, text=True, timeout=PATIENCE)
+def run(path: Path, *arguments: str, **environment: str) -> subprocess.CompletedProcess[str]:
+    command = [sys.executable, str(path), *arguments]
+    return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, env={**os.environ, **environment})
 
 
 def lambda_free(size: int) -> int:
@@ -137,6 +139,81 @@ class Programs(unittest.TestCase):
         assert not (path.parent / "prod").exists()
         assert (path.parent / "staging").exists()
 
+    def test_flows_are_where_the_program_has_connected_also_if_a_member_is_down(self) -> None:
+        body = """
+            anneal.connect(sys.argv[1])
+            with anneal.flow("connected") as f: slow(0)
+            f.wait()
+            """
+        # Ours, and nobody listens there.
+        with socket.socket() as down:
+            down.bind(("127.0.0.1", 0))
+            ended = run(program("connected", body), f"127.0.0.1:{down.getsockname()[1]},{anneal.connect().endpoints[0]}")
+        assert ended.returncode == 0, ended.stderr
+        assert anneal.flow("connected").results() == {"slow(0)": {"text": "slept 0"}}
+
+    def test_flows_on_a_named_cluster_share_one_worker(self) -> None:
+        body = """
+            import threading
+            for number in range(3):
+                with anneal.flow(f"shared-{number}") as f: slow(0)
+                f.wait()
+            print(sum(thread.name == "anneal-worker" for thread in threading.enumerate()))
+            """
+        ended = run(program("shared", body), ANNEAL_ENDPOINTS=anneal.connect().endpoints[0])
+        assert ended.stdout == "1\n", ended
+
+    def test_a_read_that_can_not_give_a_lost_result_leaves_nobody_without_it(self) -> None:
+        body = """
+            import os
+            def dies_once(name):
+                if not (here / name).exists():
+                    (here / name).touch()
+                    os.kill(os.getpid(), 9)
+                return {"name": name}
+            @anneal.step(read=lambda thing: (here / thing["name"]).exists())
+            def by_result(name): return dies_once(name)
+            @anneal.step(read=lambda name: (here / name).exists() and ({"name": name} if sys.argv[2:] else True))
+            def by_name(name): return dies_once(name)
+            with anneal.flow(sys.argv[1]) as f: write("told", globals()[sys.argv[1]](sys.argv[1])["name"])
+            f.wait()
+            """
+        path = program("lost", body)
+        assert run(path, "by_result").returncode == -signal.SIGKILL
+        assert run(path, "by_result").returncode == 0
+        assert path.with_name("told").read_text() == "by_result"
+        assert run(path, "by_name").returncode == -signal.SIGKILL
+        assert "have `read` give it in place of True" in run(path, "by_name").stderr
+        assert run(path, "by_name", "mended").returncode == 0
+        assert path.with_name("told").read_text() == "by_name"
+
+    def test_a_program_that_is_not_there_is_named(self) -> None:
+        ended = run(program("without", 'with anneal.flow("without"): slow(0)'), ANNEAL_BINARY=str(_PLACE / "nowhere"))
+        assert "nowhere, which ANNEAL_BINARY names" in ended.stderr
+
+    def test_what_was_printed_is_not_lost_with_a_failure_at_the_end(self) -> None:
+        body = """
+            import threading
+            @anneal.step
+            def last():
+                threading.main_thread().join()
+                print("said")
+                raise ValueError
+            with anneal.flow("loud"): last()
+            """
+        ended = run(program("loud", body), PYTHONUNBUFFERED="")
+        assert (ended.returncode, ended.stdout) == (1, "said\n"), ended
+
+    def test_a_hint_that_only_a_type_checker_knows_is_no_obstacle(self) -> None:
+        body = """
+            @anneal.step
+            def hinted(box: "cloud.Box", size: "int") -> "Unknown": return size
+            with anneal.flow("hinted") as f: size = hinted({}, "2")
+            print(repr(f.wait()[size]))
+            """
+        ended = run(program("hinted", body))
+        assert ended.stdout == "2\n", ended.stderr
+
 
 class Flows(unittest.TestCase):
     def setUp(self) -> None:
@@ -164,6 +241,77 @@ class Flows(unittest.TestCase):
         assert journal().count("made box 2") == 1
         flow.undo(PATIENCE)
         assert things() == []
+
+    def test_a_call_is_kept_when_others_with_the_same_first_argument_come_and_go(self) -> None:
+        for guests, then in (
+            ({"ann": 1}, ["ann sits in row 1", "served ann"]),
+            ({"bob": 1, "ann": 1}, ["bob sits in row 1", "served bob"]),
+            ({"ann": 1, "bob": 2}, ["cleared for bob", "bob left hall", "bob sits in row 2", "served bob"]),
+            ({"bob": 2}, ["cleared for ann", "ann left hall"]),
+        ):
+            with anneal.flow("guests") as flow:
+                for guest, row in guests.items():
+                    cloud.serve(cloud.seat("hall", guest, row))
+            flow.wait(PATIENCE)
+            until(then[-1])
+            assert journal() == then, journal()
+            assert flow.preview() == []
+            (cloud.WORLD / "journal").unlink()
+
+    def test_an_argument_is_what_it_was_at_the_call(self) -> None:
+        settings, results = {"numbers": []}, []
+        with anneal.flow("loop") as flow:
+            for number in (1, 2):
+                settings["numbers"].append(number)
+                results.append(cloud.same(settings)["was"]["numbers"])
+        ended = flow.wait(PATIENCE)
+        assert [ended[result] for result in results] == [[1], [1, 2]]
+
+    def test_a_long_row_of_steps_can_be_written(self) -> None:
+        last: object = None
+        with anneal.flow("long", start=False) as flow:
+            for _ in range(2_000):
+                last = cloud.same(last)
+        assert len(flow.template["resources"]) == 2_000
+
+    def test_an_undo_has_the_result_after_an_update_that_gave_nothing_and_all_defaults(self) -> None:
+        for size in (1, 2):
+            with anneal.flow("shelves") as flow:
+                cloud.make_shelf("top", size)
+            flow.wait(PATIENCE)
+        flow.undo(PATIENCE)
+        assert journal() == ["resized to 2", "closed top in cellar, force=False"]
+
+    def test_a_step_with_a_read_fails_with_its_own_error(self) -> None:
+        for step, why in ((cloud.find_nothing, "ValueError: no such thing"), (cloud.find_anyway, "it is somebody else's")):
+            with anneal.flow(step.function.__name__) as flow:
+                step()
+            with self.assertRaisesRegex(anneal.StepFailed, why):
+                flow.wait(PATIENCE)
+        assert journal() == ["tried"]
+        with anneal.flow("find_nothing") as flow:
+            cloud.find_nothing()
+        with self.assertRaises(anneal.StepFailed):
+            flow.wait(PATIENCE)
+        assert journal() == ["tried", "tried"]
+
+    def test_a_step_whose_read_needs_its_result_is_tried_again_by_the_same_key(self) -> None:
+        with anneal.flow("unread") as flow:
+            cloud.find_by_result()
+        flow.wait(PATIENCE)
+        assert things() == ["thing"]
+
+    def test_a_step_knows_its_deadline(self) -> None:
+        began = time.time()
+        with anneal.flow("deadline") as flow:
+            deadline = cloud.deadline()
+        assert began < flow.wait(PATIENCE)[deadline] <= time.time() + 600
+
+    def test_a_failure_is_told_also_if_what_was_made_is_no_json(self) -> None:
+        with anneal.flow("odd") as flow:
+            cloud.leave_a_set()
+        with self.assertRaisesRegex(anneal.StepFailed, "half-way; what it gave to ctx.made can't be kept"):
+            flow.wait(PATIENCE)
 
     def test_what_uses_a_step_is_undone_before_that_and_done_again_after(self) -> None:
         for step, above, then in (
@@ -326,6 +474,9 @@ class Flows(unittest.TestCase):
             paid = cloud.pay("4711-0815")
         assert flow.wait(PATIENCE)[paid] == 9
         assert "4711-0815" not in json.dumps(flow.template)
+        with anneal.flow("secrets", start=False) as flow:
+            cloud.pay(("4711-0815", "123"))
+        assert "4711-0815" not in json.dumps(flow.template)
 
     def test_a_misspelt_option_is_refused_at_once(self) -> None:
         for wrong, why in (
@@ -385,6 +536,8 @@ class Flows(unittest.TestCase):
             anneal.step(undo=lambda sise, box: None)(lambda_free)
         with self.assertRaisesRegex(anneal.AnnealError, "no steps"), anneal.flow("wrong"):
             pass
+        with self.assertRaisesRegex(TypeError, "go_on, stop, undo, and not 'rollback'"):
+            anneal.flow("wrong", on_failure="rollback")
 
     def test_a_part_that_is_not_there_is_a_failure_of_who_gives_it(self) -> None:
         with anneal.flow("parts", on_failure="undo") as flow:
@@ -392,6 +545,9 @@ class Flows(unittest.TestCase):
         with self.assertRaisesRegex(anneal.StepFailed, "another step takes 'idd' of it, and it has id, kind"):
             flow.wait(PATIENCE)
         assert things() == []
+        with anneal.flow("parts", on_failure="undo") as flow:
+            cloud.same(cloud.make_box(1)["id"])
+        flow.wait(PATIENCE)
 
 
 def tearDownModule() -> None:

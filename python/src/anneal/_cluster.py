@@ -35,6 +35,7 @@ class Cluster:
     def __init__(self, endpoints: Sequence[str], namespace: str = "default", token: str | None = None) -> None:
         """Connect when it is first asked. `endpoints`: HOST:PORT each."""
         self.namespace = namespace
+        self.token = token
         self.endpoints = [endpoint.strip() for endpoint in endpoints]
         for endpoint in self.endpoints:
             if not re.fullmatch(r"(\[[0-9A-Fa-f:.]+\]|[^\s:/]+):\d{1,5}", endpoint):
@@ -50,6 +51,10 @@ class Cluster:
         return self._try_each(
             lambda channel: _method(channel, "unary_unary", method)(request, timeout=10, metadata=self._metadata), patience
         )
+
+    def ask_for_all(self, method: str, request: Any) -> list[Any]:
+        """Call a method that answers in pieces."""
+        return self._try_each(lambda channel: list(_method(channel, "unary_stream", method)(request, timeout=60, metadata=self._metadata)))
 
     def send(self, method: str, chunks: Sequence[Any]) -> Any:
         """Call a method that takes its request in pieces."""
@@ -121,7 +126,7 @@ def _credentials() -> grpc.ChannelCredentials | None:
     return grpc.ssl_channel_credentials(*[Path(path).read_bytes() if path else None for path in paths])
 
 
-_DEFAULT: Cluster | None = None
+_NAMED: Cluster | None = None
 _HELD: list[IO[str]] = []
 _DEFAULT_LOCK = threading.Lock()
 
@@ -129,22 +134,29 @@ _DEFAULT_LOCK = threading.Lock()
 def connect(endpoints: str | Sequence[str] | None = None, namespace: str | None = None, token: str | None = None) -> Cluster:
     """Use the members at these addresses, as `anneal` does by `ANNEAL_ENDPOINTS`, `ANNEAL_NAMESPACE` and `ANNEAL_TOKEN`.
 
-    If none is named, one is started here, and ends with the program. What it knows stays, so that the program goes on where it
-    stopped when it is run again.
+    Flows and workers use those that were named last. If none is named, one is started here, and ends with the program. What it
+    knows stays, so that the program goes on where it stopped when it is run again.
     """
-    global _DEFAULT  # noqa: PLW0603 - the cluster of the program
-    named = endpoints or os.environ.get("ANNEAL_ENDPOINTS")
+    global _NAMED  # noqa: PLW0603 - the cluster of the program
     with _DEFAULT_LOCK:
-        if not named and _DEFAULT and not namespace:
-            return _DEFAULT
-        addresses = named.split(",") if isinstance(named, str) else list(named or [_embedded()])
+        if _NAMED and not endpoints:
+            return _cluster(tuple(_NAMED.endpoints), namespace or _NAMED.namespace, token or _NAMED.token)
+        named = endpoints or os.environ.get("ANNEAL_ENDPOINTS") or _embedded()
+        addresses = tuple(address.strip() for address in (named.split(",") if isinstance(named, str) else named))
         within = namespace or os.environ.get("ANNEAL_NAMESPACE") or "default"
-        cluster = Cluster(addresses, within, token or os.environ.get("ANNEAL_TOKEN"))
-        if not named and not namespace:
-            _DEFAULT = cluster
+        cluster = _cluster(addresses, within, token or os.environ.get("ANNEAL_TOKEN"))
+        if endpoints:
+            _NAMED = cluster
         return cluster
 
 
+@functools.cache
+def _cluster(endpoints: tuple[str, ...], namespace: str, token: str | None) -> Cluster:
+    """Give the same one each time: each has connections and a worker of its own, which stay until the program ends."""
+    return Cluster(endpoints, namespace, token)
+
+
+@functools.cache
 def _embedded() -> str:
     """Use the member of this program, which other runs of it may use too; start it if there is none."""
     directory = _own_directory()
@@ -159,7 +171,10 @@ def _embedded() -> str:
 
 
 def _start(directory: Path) -> str:
-    program = os.environ.get("ANNEAL_BINARY") or shutil.which("anneal")
+    named = os.environ.get("ANNEAL_BINARY")
+    program = shutil.which(named or "anneal")
+    if named and not program:
+        raise ClusterError(f"there is no program {named}, which ANNEAL_BINARY names")
     if not program:
         raise ClusterError("there is no program `anneal` in PATH: install it, or name a cluster by ANNEAL_ENDPOINTS")
     command = [program, "serve", "--data-dir", str(directory / "member"), "--capacity", "8"]

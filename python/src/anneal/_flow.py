@@ -15,16 +15,16 @@ import sys
 import threading
 import time
 import uuid
-from collections import Counter
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
 from ._cluster import Cluster, connect
 from ._errors import AnnealError, ClusterError, StepFailed
+from ._names import name_all
 from ._steps import ALL, Step, as_json
 from ._wire import api
-from ._worker import WATCHED, Worker, declare, each
+from ._worker import USED, WATCHED, Worker, declare, each
 
 if TYPE_CHECKING:
     from types import TracebackType
@@ -39,7 +39,7 @@ _SUBMIT = "/anneal.v1.Stacks/Submit"
 _TEMPLATE = 1
 _PART = 1 << 20
 _LONGEST_NAME = 100
-_TYPES = {str: "string", int: "number", float: "number", bool: "boolean", dict: "json", list: "json"}
+_TYPES = {str: "string", int: "number", float: "number", bool: "boolean", dict: "json", list: "json", tuple: "json"}
 _PRESENT: contextvars.ContextVar[Flow | None] = contextvars.ContextVar("anneal_flow", default=None)
 _WORKERS: dict[Cluster, tuple[frozenset[Step[Any]], Worker]] = {}
 _DECLARED: dict[Cluster, frozenset[Step[Any]]] = {}
@@ -64,11 +64,13 @@ class Call:
         self.given = given
         self.arguments = arguments
         self.name = given or ""
+        # Kept: in a long row of steps each label has that of the one before in it.
+        self.short = self.label()
 
     def hides(self, argument: str) -> bool:
         """Say whether an argument is kept out of the template. What refers to other steps has no value yet."""
         value = self.arguments[argument]
-        return argument in self.step.secret and type(value) in _TYPES and not _refers(value)
+        return argument in self.step.secret and type(value) in _TYPES and next(_results_in(value), None) is None
 
     def parameter(self, argument: str) -> str:
         """Name the parameter that has a secret argument."""
@@ -83,7 +85,7 @@ class Call:
     def label(self, most: int | None = 1) -> str:
         """Say which call it is, by what it was first given: that names things, as a rule."""
         shown = [value for name, value in self.arguments.items() if name not in self.step.secret][:most]
-        texts = [f"{it.call.label()}{''.join(f'.{part}' for part in it.path)}" if isinstance(it, Result) else str(it) for it in shown]
+        texts = [f"{it.call.short}{''.join(f'.{part}' for part in it.path)}" if isinstance(it, Result) else str(it) for it in shown]
         text = f"{self.step.function.__name__}({', '.join(texts)})"
         plain = "".join(letter if letter.isprintable() and letter != "/" else "_" for letter in text)
         if plain == text and len(text) <= _LONGEST_NAME:
@@ -102,7 +104,7 @@ class Result:
     @property
     def name(self) -> str:
         """The step's name, once the flow is written."""
-        return self.call.name or self.call.label()
+        return self.call.name or self.call.short
 
     def __getitem__(self, key: str | int) -> Result:
         """Refer to a part of it."""
@@ -153,6 +155,8 @@ class Flow:
         take_over: bool = False,
     ) -> None:
         """Begin one, or go on with the one of this name."""
+        if on_failure not in _ON_FAILURE:
+            raise TypeError(f"on_failure of the flow {name} is one of {', '.join(_ON_FAILURE)}, and not {on_failure!r}")
         self.name = name
         self.on_failure = on_failure
         self._cluster = cluster
@@ -160,6 +164,7 @@ class Flow:
         self._works = work
         self._takes_over = take_over
         self._calls: list[Call] = []
+        self._earlier: dict[str, Any] = {}
         self._revision = 0
         self._index = 0
         self._begun = 0
@@ -192,25 +197,31 @@ class Flow:
                 _written(value)
             except TypeError as why:
                 raise TypeError(f"{step.function.__name__}({key}=…): {why}") from None
-        call = Call(step, name, arguments)
+        call = Call(step, name, _copied(arguments))
         self._calls.append(call)
         return Result(call)
 
     def _name_all(self) -> None:
         """Name each call so that it is the same one wherever it stands in the program."""
-        short = Counter(call.label() for call in self._calls)
-        names = {call.given for call in self._calls if call.given}
-        if len(names) < sum(call.given is not None for call in self._calls):
+        given = [call.given for call in self._calls if call.given]
+        if len(set(given)) < len(given):
             raise AnnealError(f"two steps of the flow {self.name} have the same name")
-        for call in self._calls:
-            if call.given:
-                continue
-            label = call.label() if short[call.label()] == 1 else call.label(None)
-            number, call.name = 1, label
-            while call.name in names:
-                number += 1
-                call.name = f"{label} {number}"
-            names.add(call.name)
+        name_all(self._calls, self._earlier)
+
+    def _recall(self) -> str | None:
+        """Learn which steps the stack has now, and give its description. None: there is no such stack."""
+        stack = api.StackRef(namespace=self.cluster.namespace, name=self.name)
+        self._earlier = {}
+        try:
+            # Its template alone is to be had only as YAML.
+            chunks = self.cluster.ask_for_all("/anneal.v1.Stacks/Export", stack)
+        except ClusterError as error:
+            if "there is no stack" in str(error):
+                return None
+            raise
+        template = json.loads(b"".join(chunk.data for chunk in chunks))["template"]
+        self._earlier = template.get("resources") or {}
+        return str(template.get("description", ""))
 
     @property
     def template(self) -> dict[str, Any]:
@@ -246,14 +257,15 @@ class Flow:
 
     def _submit(self) -> Any:
         """Make the stack, or change it if it is this program's."""
-        cluster = self._known()
+        self._known()
+        self._earlier = {}
         try:
             return self._ask_for(_CREATE)
         except ClusterError as error:
             if "exists" not in str(error):
                 raise self._explained(error) from None
-        owner = cluster.ask("/anneal.v1.Stacks/Show", api.StackRef(namespace=cluster.namespace, name=self.name)).description
-        if owner != f"{_OURS}{_program()}" and not self._takes_over:
+        owner = self._recall()
+        if owner is not None and owner != f"{_OURS}{_program()}" and not self._takes_over:
             whose = owner.removeprefix(_OURS) if owner.startswith(_OURS) else "a template"
             raise AnnealError(f"the flow {self.name} is that of {whose}: give this one another name, or say take_over=True")
         try:
@@ -263,10 +275,25 @@ class Flow:
 
     def _ask_for(self, verb: int) -> Any:
         header, texts = self._submission(verb)
+        if self._works:
+            # Before anything is asked for: a worker of this program may be given the steps at once.
+            self._note_used()
         if len(texts) == 1:
             whole = api.SubmitWhole(header=header, texts=texts)
             return self.cluster.ask(_SUBMIT, api.SubmitChunk(whole=whole))
         return self.cluster.send(_SUBMIT, _in_pieces(header, texts))
+
+    def _note_used(self) -> None:
+        """Tell whoever does the steps here which parts of their results others take."""
+        used: dict[str, set[tuple[str | int, ...]]] = {}
+        for call in self._calls:
+            for result in _results_in(call.arguments):
+                if result.path:
+                    used.setdefault(result.name, set()).add(result.path)
+        if used:
+            USED[self.cluster, self.name] = used
+        else:
+            USED.pop((self.cluster, self.name), None)
 
     def _explained(self, error: ClusterError) -> ClusterError:
         if not self._works and "unknown resource type" in str(error):
@@ -275,6 +302,7 @@ class Flow:
 
     def preview(self) -> list[Change]:
         """Say what starting it would do."""
+        self._recall()
         items = self._known().send_for_all("/anneal.v1.Stacks/Preview", _in_pieces(*self._submission(_UP)))
         resources = (item.resource for item in items if item.WhichOneof("item") == "resource")
         changes = [Change(it.name, it.action, list(it.properties)) for it in resources]
@@ -370,8 +398,6 @@ class Flow:
         with _LOCK:
             known, before = _WORKERS.get(self.cluster, (frozenset(), None))
             worker = before if before and _steps() <= known else Worker(list(ALL.values()), self.cluster, 32, {})
-            for call in self._calls:
-                worker.note_used(self.name, call.arguments)
             if worker is not before:
                 _WORKERS[self.cluster] = (_steps(), worker.ready())
                 if before:
@@ -498,11 +524,22 @@ def _written(value: Any) -> Any:
     raise TypeError(f"{type(value).__name__} can't be given to a step: what steps take and give is what JSON can say")
 
 
-def _refers(value: Any) -> bool:
-    """Say whether there is a result of another step in it."""
+def _copied(value: Any) -> Any:
+    """Keep a value as it is now: a loop may change its list or dictionary before the flow starts."""
     if isinstance(value, Mapping):
-        return any(_refers(item) for item in value.values())
-    return isinstance(value, Result) or (isinstance(value, (list, tuple)) and any(_refers(item) for item in value))
+        return {key: _copied(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return [_copied(item) for item in value]
+    return tuple(map(_copied, value)) if isinstance(value, tuple) else value
+
+
+def _results_in(value: Any) -> Iterator[Result]:
+    """Go through the results of other steps that are in it."""
+    if isinstance(value, Result):
+        yield value
+    elif isinstance(value, (Mapping, list, tuple)):
+        for item in value.values() if isinstance(value, Mapping) else value:
+            yield from _results_in(item)
 
 
 def _in_pieces(header: Any, texts: list[Any]) -> list[Any]:
@@ -559,6 +596,7 @@ def _finish() -> None:
     for _, worker in _WORKERS.values():
         worker.close()
     if has_failed:
+        sys.stdout.flush()
         sys.stderr.flush()
         os._exit(1)
 

@@ -13,6 +13,7 @@ import re
 import sys
 import threading
 import time
+import types
 import typing
 from collections.abc import AsyncIterable, Callable, Generator, Mapping
 from pathlib import Path
@@ -43,6 +44,8 @@ class Context:
         self.step: str = call.resource
         self._said = said
         self._ends = time.monotonic() + call.ends_in_ms / 1000 if call.ends_in_ms else float("inf")
+        self.deadline: float = time.time() + self.seconds_left
+        """When `seconds_left` are over, as `time.time()` counts."""
         self._cancelled = threading.Event()
         self.half_made: Any = None
 
@@ -130,12 +133,22 @@ class Step(Generic[Function]):
             if value is not None and not (isinstance(value, (int, float)) and value >= 0):
                 raise TypeError(f"{what} of {self.type}: {value!r} is no number from 0 on")
 
+    def _others(self, function: Callable[..., Any]) -> list[str]:
+        """Name the arguments of `undo`, `read` or `update` that could be meant for what the step gave."""
+        named = [it for it in _parameters(function) if it.kind != it.VAR_KEYWORD]
+        others = [it for it in named if it.name != "ctx" and it.name not in self.parameters]
+        # In `delete(box, force=False)` it is the box.
+        return [it.name for it in others if it.default is it.empty] or [it.name for it in others]
+
+    def takes_result(self, function: Callable[..., Any] | None) -> bool:
+        """Say whether `undo`, `read` or `update` is given what the step gave."""
+        return function is not None and bool(self._others(function))
+
     def _check(self, what: str, function: Callable[..., Any] | None) -> None:
         """Find what is misspelt while nothing has happened."""
         if function is None:
             return
-        taken = [it.name for it in inspect.signature(function).parameters.values() if it.kind != it.VAR_KEYWORD]
-        others = [name for name in taken if name != "ctx" and name not in self.parameters]
+        others = self._others(function)
         if len(others) > 1:
             near = {other: difflib.get_close_matches(other, self.parameters, 1) for other in others}
             hints = "".join(f"; did you mean {match[0]} by {other}?" for other, match in near.items() if match)
@@ -160,7 +173,6 @@ class Step(Generic[Function]):
 
     def told(self) -> Any:
         """Say how templates see it."""
-        hints = typing.get_type_hints(self.function) if not isinstance(self.function, functools.partial) else {}
         said = work.Type(
             name=self.type,
             description=(inspect.getdoc(self.function) or "").split("\n\n")[0],
@@ -174,7 +186,7 @@ class Step(Generic[Function]):
         for name, parameter in self.parameters.items():
             if name == self._rest:
                 continue
-            hint = typing.get_origin(hints.get(name)) or hints.get(name)
+            hint = _hint(self.function, parameter)
             required = parameter.default is parameter.empty
             said.properties.add(
                 name=name,
@@ -187,26 +199,25 @@ class Step(Generic[Function]):
 
     def call(self, function: Callable[..., Any], ctx: Context, arguments: Mapping[str, Any], result: Any = None) -> Any:
         """Call the step's function, or one that belongs to it: arguments by the step's own names, what it gave by any other."""
-        taken = _parameters(function)
+        others = self._others(function)
         given: dict[str, Any] = {}
         positional: list[Any] = []
-        for parameter in taken:
+        for parameter in _parameters(function):
             if parameter.kind == parameter.VAR_KEYWORD:
                 given.update({name: value for name, value in arguments.items() if name not in given})
-            elif parameter.name == "ctx":
-                value: Any = ctx
-            elif parameter.name in self.parameters:
-                default = parameter.default if parameter.default is not parameter.empty else None
-                value = arguments.get(parameter.name, default)
-            elif parameter.default is not parameter.empty and function is self.function:
                 continue
+            if parameter.name == "ctx":
+                value: Any = ctx
+            elif own := self.parameters.get(parameter.name):
+                # What the call has left out has the step's default, which it was done with, unless this function has its own.
+                default = next((it.default for it in (parameter, own) if it.default is not it.empty), None)
+                value = arguments.get(parameter.name, default)
             else:
-                value = result
-            if parameter.kind != parameter.VAR_KEYWORD:
-                if parameter.kind == parameter.POSITIONAL_ONLY:
-                    positional.append(value)
-                else:
-                    given[parameter.name] = value
+                value = result if parameter.name in others else parameter.default
+            if parameter.kind == parameter.POSITIONAL_ONLY:
+                positional.append(value)
+            else:
+                given[parameter.name] = value
         return _finished(function(*positional, **given), ctx)
 
 
@@ -231,7 +242,8 @@ def step(function: Function | None = None, /, *, name: str | None = None, **opti
     """Make a step of a function.
 
     `undo` takes back what it did. `read` says whether that is still there: what it gives is the step's result, True the one that is
-    known, and None or False nothing. `update` changes it when arguments change; without it, it is made anew and the old one undone.
+    known, and None or False nothing. `update` changes it when arguments change, and gives the new result, or None if that stays; without
+    it, the old one is undone and it is made anew.
     These are given arguments by the names of the step's own, `ctx`, and what the step gave under any other name.
 
     `retry`: exceptions after which it is tried again. `lost`: what happens when the program died during the step, and there is no
@@ -258,6 +270,18 @@ def _all_of(given: Any) -> tuple[Any, ...]:
 @functools.cache
 def _parameters(function: Callable[..., Any]) -> tuple[inspect.Parameter, ...]:
     return tuple(inspect.signature(function).parameters.values())
+
+
+def _hint(function: Callable[..., Any], parameter: inspect.Parameter) -> Any:
+    """Give the class that an argument is said to have. One that only a type checker can find says nothing."""
+    if isinstance(function, functools.partial):
+        return None
+    alone = types.SimpleNamespace(__annotations__={"it": parameter.annotation})
+    try:
+        hint = typing.get_type_hints(alone, getattr(inspect.unwrap(function), "__globals__", {}))["it"]
+    except (NameError, AttributeError, TypeError, SyntaxError):
+        return None
+    return typing.get_origin(hint) or hint
 
 
 def _finished(value: Any, ctx: Context) -> Any:

@@ -41,6 +41,8 @@ _log = logging.getLogger("anneal")
 
 #: Flows that somebody waits for at a terminal, with the steps that were heard there: what they say on the way is shown at once.
 WATCHED: dict[str, set[str]] = {}
+#: By flow and step, which parts of its result others take: who gives a result without them has failed.
+USED: dict[tuple[Cluster, str], dict[str, set[tuple[str | int, ...]]]] = {}
 
 
 def _progress(call: Any, said: queue.SimpleQueue[Any], text: str) -> None:
@@ -67,6 +69,9 @@ class Worker:
         # A call that comes again, after the connection was lost, has happened once all the same.
         self._answers: OrderedDict[str, Future[Any]] = OrderedDict()
         self._taken_back: set[str] = set()
+        # Failures for good of which `read` has found nothing, by object and arguments. The cluster begins anew whatever it has had
+        # looked for in vain, and is told the same then, without another call.
+        self._final: dict[tuple[str, str], Any] = {}
         self._lock = threading.Lock()
         self._welcome = threading.Event()
         self._closed = threading.Event()
@@ -75,8 +80,6 @@ class Worker:
         self._refused: grpc.RpcError | None = None
         self._lease = 0.0
         self.errors: dict[tuple[str, str], BaseException] = {}
-        self.used: dict[tuple[str, str], set[tuple[str | int, ...]]] = {}
-        """Which parts of a step's result others take: who gives a result without them has failed."""
         self._thread = threading.Thread(target=self._run, name="anneal-worker", daemon=True)
         self._thread.start()
 
@@ -95,17 +98,6 @@ class Worker:
         self._closed.set()
         self._said.put(work.FromWorker(leaving=work.Leaving()))
         self._ended.wait(patience)
-
-    def note_used(self, flow: str, value: Any) -> None:
-        """Remember which parts of results an argument takes."""
-        if isinstance(value, dict):
-            for item in value.values():
-                self.note_used(flow, item)
-        elif isinstance(value, (list, tuple)):
-            for item in value:
-                self.note_used(flow, item)
-        elif path := getattr(value, "path", None):
-            self.used.setdefault((flow, value.name), set()).add(path)
 
     def cancel(self) -> None:
         """Have all steps that run here end soon, if they look at `ctx.cancelled`."""
@@ -206,6 +198,9 @@ class Worker:
         step = self._steps[call.type]
         if call.action == _LOOK:
             self._look(step, ctx, call, answer)
+        elif call.action == _CREATE and (failure := self._final.pop((call.instance, call.properties_json), None)):
+            answer.failure.CopyFrom(failure)
+            answer.failure.effect = _NONE
         else:
             answer.MergeFrom(self._once(step, ctx, call))
         answer.call = call.id
@@ -238,13 +233,18 @@ class Worker:
             elif step.update:
                 # An effect of its own.
                 ctx.key = call.key
-                answer.made.CopyFrom(_made(step.call(step.update, ctx, wanted, known)))
+                changed = step.call(step.update, ctx, wanted, known)
+                # An update that gives nothing has changed the same thing, which its undo still has to find.
+                answer.made.CopyFrom(_made(known if changed is None else changed))
             else:
                 # Nothing has changed but the world.
                 answer.made.CopyFrom(_made(step.call(step.function, ctx, wanted)))
         except BaseException as error:  # noqa: BLE001 - as above
             self.errors[(call.stack, call.resource)] = error
             answer.failure.CopyFrom(self._failure(call, error, ctx.half_made))
+            if call.action == _CREATE and answer.failure.effect == _UNKNOWN and _needs_result(step, ctx, wanted):
+                # After a look that finds nothing the next attempt has another key, and could make the thing twice.
+                answer.failure.effect = _NONE
         return answer
 
     def _give(self, step: Step[Any], ctx: Context, call: Any, wanted: Any, answer: Any) -> None:
@@ -252,12 +252,15 @@ class Worker:
         result = step.call(step.function, ctx, wanted)
         try:
             answer.made.CopyFrom(_made(result))
-            for path in self.used.get((call.stack, call.resource), ()):
+            for path in self._used(call):
                 _at(result, path)
         except (TypeError, ValueError) as why:
             if step.undo:
                 step.call(step.undo, ctx, wanted, result)
-            raise Fail(f"what it gives can't be kept, and was undone: {why}") from why
+            raise Fail(f"what it gives can't be kept{', and was undone' if step.undo else ''}: {why}") from why
+
+    def _used(self, call: Any) -> set[tuple[str | int, ...]]:
+        return USED.get((self._cluster, call.stack), {}).get(call.resource, set())
 
     def _failure(self, call: Any, error: BaseException, half_made: Any) -> Any:
         step = self._steps.get(call.type)
@@ -269,36 +272,70 @@ class Worker:
         )
         if isinstance(error, Retry) and error.after:
             failure.retry_after_ms = int(error.after * 1000)
+        # What the world can be asked, it is; but not whether a step that has refused is done all the same.
+        has_refused = isinstance(error, Fail) and call.action == _CREATE
+        failure.effect = _UNKNOWN if step and step.read and not has_refused else _NONE
         if half_made is not None and call.action == _CREATE:
-            failure.effect = _LEFT
-            failure.left.CopyFrom(_made(half_made))
-        else:
-            # What the world can be asked, it is.
-            failure.effect = _UNKNOWN if step and step.read else _NONE
+            try:
+                failure.left.CopyFrom(_made(half_made))
+                failure.effect = _LEFT
+            except (TypeError, ValueError) as why:
+                failure.message += f"; what it gave to ctx.made can't be kept, and is not undone: {why}"
         return failure
 
     def _look(self, step: Step[Any], ctx: Context, call: Any, answer: Any) -> None:
         """Say what is there, of something that was done before or was lost."""
-        known = _result(call)
         ended = self._answers.get(call.key) if call.lost else None
         if ended and not ended.result().HasField("failure"):
             answer.MergeFrom(ended.result())
             return
-        if step.read:
-            arguments = _json(call.properties_json, {}) or _json(call.known.properties_json, {})
-            found = step.call(step.read, ctx, arguments, known)
-            if found is None or found is False:
-                answer.absent.SetInParent()
-                return
-            answer.made.CopyFrom(_made(known if found is True else found))
-            if call.lost == _UPDATE:
-                self._differs(step, answer)
+        if step.read and ended:
+            self._look_after(ended.result().failure, step, ctx, call, answer)
+            return
+        if step.read and self._read(step, ctx, call, answer):
             return
         if call.lost == _CREATE and step.lost == "ask":
             answer.failure.cannot_tell = True
             answer.failure.message = "nobody knows whether it was done: a person decides"
             return
         self._do_again(step, ctx, call, answer)
+
+    def _look_after(self, failure: Any, step: Step[Any], ctx: Context, call: Any, answer: Any) -> None:
+        """Say what is there of a call that has raised an exception here."""
+        if not self._read(step, ctx, call, answer):
+            # It has not said by `ctx.made` that anything is there.
+            answer.absent.SetInParent()
+        if call.lost != _CREATE:
+            return
+        if answer.HasField("made"):
+            self._final.pop((call.instance, call.properties_json), None)
+            _log.warning("%s: `read` says that it is done, although it raised %s", call.resource, failure.message)
+        elif getattr(failure, "class") == _PERMANENT:
+            self._final[call.instance, call.properties_json] = failure
+
+    def _read(self, step: Step[Any], ctx: Context, call: Any, answer: Any) -> bool:
+        """Answer by the step's `read`, and say whether that can tell."""
+        assert step.read  # noqa: S101 - it is asked of those that have one
+        known = _result(call)
+        is_untold = call.lost == _CREATE and known is None
+        arguments = _json(call.properties_json, {}) or _json(call.known.properties_json, {})
+        try:
+            found = step.call(step.read, ctx, arguments, known)
+        except (TypeError, AttributeError):
+            # It finds the thing by what the step gave, and the step did not get to give anything.
+            if is_untold and step.takes_result(step.read):
+                return False
+            raise
+        if found is None or found is False:
+            answer.absent.SetInParent()
+            return True
+        if found is True and is_untold and self._used(call):
+            # Others would be given None. To call the step again could make the thing twice.
+            raise Fail("it is there, but what it gave was lost, and other steps take parts of that: have `read` give it in place of True")
+        answer.made.CopyFrom(_made(known if found is True else found))
+        if call.lost == _UPDATE:
+            self._differs(step, answer)
+        return True
 
     def _do_again(self, step: Step[Any], ctx: Context, call: Any, answer: Any) -> None:
         """Do what was lost again, by the same key, so that both have one effect."""
@@ -357,6 +394,17 @@ def _made(result: Any) -> Any:
     return work.Made(attributes_json=as_json(attributes))
 
 
+def _needs_result(step: Step[Any], ctx: Context, arguments: Any) -> bool:
+    """Say whether a step's `read` can tell nothing without what the step gave."""
+    if not step.read or not step.takes_result(step.read):
+        return False
+    try:
+        step.call(step.read, ctx, arguments, None)
+    except BaseException as error:  # noqa: BLE001 - any other is told when the cluster asks
+        return isinstance(error, (TypeError, AttributeError))
+    return False
+
+
 def _keep_key(call: Any, answer: Any) -> None:
     """Have whoever reads or undoes it later be told the key that it was made with."""
     if answer.HasField("made"):
@@ -389,11 +437,7 @@ def told(steps: dict[str, Step[Any]]) -> list[Any]:
 def declare(cluster: Cluster, steps: dict[str, Step[Any]]) -> None:
     """Have a cluster know these steps, without carrying out any."""
     hello = work.FromWorker(hello=work.Hello(name="types", only_declares=True, types=told(steps)))
-    try:
-        for _ in cluster.converse(_METHOD, [hello]):
-            return
-    except grpc.RpcError as error:
-        raise Fail(f"the cluster does not take these steps: {error.details()}") from error
+    cluster.send_for_all(_METHOD, [hello])
 
 
 def each(messages: Iterator[Any], cluster: Cluster) -> Iterator[Any]:
