@@ -16,20 +16,23 @@ export function audit(signal) {
   let entries = [];
   let next = 0;
   let known = -1;
+  let wantsEarlier = false;
   const [namespace] = ownNamespaces() ?? [];
   const scope = namespace === undefined ? { all_namespaces: true } : { namespace };
   const list = el("ol", { class: "events" });
-  const more = el("button", { type: "button", hidden: true, click: () => load(next) }, "Earlier ones");
+  const earlier = () => ((wantsEarlier = true), load(next));
+  const more = el("button", { type: "button", hidden: true, click: earlier }, "Earlier ones");
   const element = el("section", { class: "panel" }, el("h2", {}, "Who asked for what"), list, more);
 
   /** @param {number} before_index */
   async function load(before_index) {
     const page = await call("Cluster/Audit", { ...scope, before_index, page_size: ASKED }, signal);
     const ids = new Set(page.entries.map((/** @type {AuditEntry} */ it) => it.index));
-    entries = [...entries, ...page.entries]
-      .filter((it, at) => at >= entries.length || !ids.has(it.index))
-      .sort((a, b) => b.index - a.index);
-    if (before_index > 0 || next === 0) next = page.next_before_index;
+    const others = entries.filter((it) => !ids.has(it.index));
+    // The list begins anew rather than have a gap, or grow for as long as the page is open.
+    const isAnew = before_index === 0 && (others.length === entries.length || !wantsEarlier);
+    entries = [...(isAnew ? [] : others), ...page.entries].sort((a, b) => b.index - a.index);
+    if (isAnew || before_index > 0) next = page.next_before_index;
     more.hidden = next === 0;
     put(list, ...entries.map(row));
   }
@@ -53,7 +56,7 @@ export function audit(signal) {
         el("span", { class: "kind" }, plain(it.action)),
         " ",
         stack,
-        it.about ? " / " : null,
+        it.about && stack ? " / " : null,
         it.about ? name(it.about) : null,
         it.by ? el("span", { class: "by" }, " by ", name(it.by, "by")) : null,
       ),

@@ -63,18 +63,11 @@ export function clusterPage(signal) {
 /**
  * @param {string} text
  * @param {string} method
- * @param {object} request
+ * @param {(request_id: string) => object} request
  * @param {string} done
  */
 function doing(text, method, request, done) {
-  const click = () =>
-    perform(
-      () =>
-        change(method, (request_id) =>
-          method.endsWith("ain") || method.endsWith("Alarm") ? request : { request_id, ...request },
-        ),
-      done,
-    );
+  const click = () => perform(() => change(method, request), done);
   return el("button", { type: "button", "data-key": text, click }, text);
 }
 
@@ -84,7 +77,7 @@ function doing(text, method, request, done) {
  */
 function summary(status, members) {
   const away = members.filter((it) => !it.reachable).length;
-  const isWell = status.healthy && away === 0 && status.alarms.length === 0;
+  const isWell = status.healthy && away === 0 && status.alarms.length === 0 && !status.paused;
   const troubles = [
     away > 0 ? `${count(away, "member")} can't be reached` : "",
     status.alarms.length > 0 ? count(status.alarms.length, "alarm") : "",
@@ -94,7 +87,7 @@ function summary(status, members) {
   const voters = members.filter((it) => it.reachable && it.role !== "learner").length;
   const isLed = status.leader !== 0 && 2 * voters > status.voters;
   const words = isLed
-    ? troubles.join(", ") || "All is well"
+    ? troubles.join(", ") || (status.paused ? "Paused" : "All is well")
     : "No leader is known: nothing can be changed until more than half of the voters have chosen one";
   const pause = () =>
     ask({
@@ -128,7 +121,9 @@ function summary(status, members) {
           "div",
           { class: "whole" },
           "The cluster is paused: nothing is made, changed or deleted, in no stack. ",
-          may("admin") ? doing("Resume", "Cluster/Resume", {}, "The cluster goes on.") : null,
+          may("admin")
+            ? doing("Resume", "Cluster/Resume", (request_id) => ({ request_id }), "The cluster goes on.")
+            : null,
         )
       : null,
     el(
@@ -153,7 +148,7 @@ function alarms(all) {
     doing(
       "Seen",
       "Cluster/ClearAlarm",
-      { name: it.name, member: it.member },
+      () => ({ name: it.name, member: it.member }),
       "If it still stands, it comes back.",
     );
   return el(
@@ -189,7 +184,11 @@ function table(title, heads, rows) {
     "section",
     { class: "panel" },
     el("h2", {}, title),
-    el("div", { class: "scrolls" }, el("table", {}, head, el("tbody", {}, ...rows))),
+    el(
+      "div",
+      { class: "scrolls", tabindex: "0", role: "region", "aria-label": title },
+      el("table", {}, head, el("tbody", {}, ...rows)),
+    ),
   );
 }
 
@@ -229,7 +228,7 @@ function memberTable(status, members) {
 /** @param {Engine[]} engines */
 function engineTable(engines) {
   const row = (/** @type {Engine} */ it) => {
-    const member = { member: it.member_id };
+    const member = () => ({ member: it.member_id });
     const isDraining = it.lease === "draining";
     const meter = el(
       "span",

@@ -36,6 +36,8 @@ async fn a_follower_finds_one_failure_among_many_and_knows_what_was_done_before_
     browser.sees("wanted-so").await;
     browser.press("Cluster").await;
     browser.sees("1,200 objects made").await;
+    browser.sees_in(".chart .scale", "/s").await;
+    browser.sees_in(".chart .times", "min ago").await;
 
     for (query, said) in [
         ("", "The first 300"),
