@@ -3,14 +3,16 @@
 import { change, CallError, call, stream, wordsOf } from "./api.js";
 import { documents } from "./documents.js";
 import { el, put } from "./dom.js";
-import { notice } from "./notice.js";
+import { insist } from "./live.js";
+import { notice, patiently } from "./notice.js";
 import { declaredIn, parameterFields } from "./parameters.js";
 import { planned } from "./plan.js";
 import { problemList } from "./problems.js";
 import { declared } from "./revisions.js";
 import { go, toStack } from "./route.js";
 import { author, may, ownNamespaces } from "./session.js";
-import { submission, textOf } from "./submission.js";
+import { submission, wholeText } from "./submission.js";
+import { parse } from "./words.js";
 
 /** @typedef {import("./types.js").PreviewSummary} PreviewSummary */
 /** @typedef {import("./types.js").PreviewResource} PreviewResource */
@@ -58,10 +60,9 @@ export function changeView({ ref, signal }) {
 
 /**
  * The page of a new stack.
- * @param {null} _
  * @param {AbortSignal} signal
  */
-export function changePage(_, signal) {
+export function changePage(signal) {
   const element = el(
     "div",
     { class: "page" },
@@ -82,7 +83,7 @@ async function addValues(items, messages, signal) {
   for await (const { resource } of stream("Stacks/Preview", messages, signal)) {
     const item = created.get(resource?.name);
     if (!item || !resource.values_json) continue;
-    item.changes = Object.entries(JSON.parse(resource.values_json))
+    item.changes = Object.entries(parse(resource.values_json))
       .filter(([, it]) => it !== null)
       .map(([property, it]) => ({
         property,
@@ -101,12 +102,14 @@ async function addValues(items, messages, signal) {
 function form(old, signal) {
   let isPatch = false;
   let timer = 0;
+  /** Counts the times that texts were put into the editor: only the last of them counts. */
+  let loads = 0;
   /** Counts the edits: an answer about an earlier text says nothing any more. */
   let edits = 0;
   /** @type {{summary: PreviewSummary, messages: (request_id: string) => object[]} | null} */
   let plan = null;
 
-  const [namespace] = ownNamespaces() ?? ["default"];
+  const namespace = ownNamespaces()?.find((it) => may("operator", it)) ?? "default";
   const inNamespace = el("input", {
     id: "namespace",
     type: "text",
@@ -139,7 +142,7 @@ function form(old, signal) {
       .map(([value, text]) => el("option", { value }, text)),
   );
   const problems = el("div", { class: "found", role: "status" });
-  const preview = el("button", { type: "button", class: "main", click: show }, "Preview");
+  const preview = el("button", { type: "button", class: "main", disabled: true, click: show }, "Preview");
   const result = el("section", { class: "plan", "aria-label": "Plan", tabindex: "-1" });
 
   /**
@@ -163,6 +166,7 @@ function form(old, signal) {
 
   /** What was shown is no longer what would be done. */
   function edited() {
+    if (texts.all().length === 0) return;
     drafts.set(keyOf(), texts.all());
     look();
   }
@@ -176,7 +180,7 @@ function form(old, signal) {
 
   function look() {
     forgetPlan();
-    timer = window.setTimeout(() => validate().catch(() => {}), PAUSE_MS);
+    timer = window.setTimeout(validate, PAUSE_MS);
     if (!isPatch) fields.set(declaredIn(texts.template()));
   }
 
@@ -184,8 +188,15 @@ function form(old, signal) {
     // A patch means nothing without its stack: a preview tells what is wrong with it.
     if (isPatch || signal.aborted) return;
     const mine = edits;
-    const found = await problemsNow();
-    if (mine === edits) tell(found);
+    try {
+      const found = await problemsNow();
+      if (mine === edits) tell(found);
+    } catch (error) {
+      // What was said of an earlier text must not stand for this one.
+      if (mine !== edits) return;
+      texts.mark([]);
+      put(problems, el("p", { class: "problem" }, wordsOf(error)));
+    }
   }
 
   /** @returns {Promise<Problem[]>} */
@@ -244,10 +255,11 @@ function form(old, signal) {
       put(result, ...planned(summary, items, !old, submit));
       result.focus();
     } catch (error) {
+      if (mine !== edits) return;
       put(result);
       refused(error);
     } finally {
-      preview.disabled = false;
+      preview.disabled = texts.all().length === 0;
       if (document.activeElement === document.body) preview.focus({ preventScroll: true });
     }
   }
@@ -264,12 +276,15 @@ function form(old, signal) {
     if (!plan) return;
     const { messages } = plan;
     plan = null;
+    const [key, stack] = [keyOf(), { namespace: inNamespace.value.trim(), name: called.value.trim() }];
     try {
-      const { changed } = await change("Stacks/Submit", messages);
-      drafts.delete(keyOf());
+      const { changed } = await patiently(change("Stacks/Submit", messages));
+      drafts.delete(key);
       notice(changed ? "It is declared, and being made so." : "Nothing had to change.");
-      go(toStack({ namespace: inNamespace.value.trim(), name: called.value.trim() }));
+      // Whoever has gone to another page meanwhile stays there.
+      if (!signal.aborted) go(toStack(stack));
     } catch (error) {
+      if (signal.aborted) return notice(`${stack.name}: ${wordsOf(error)}`, true);
       const isStale = error instanceof CallError && ["plan_stale", "base_moved"].includes(error.reason);
       if (isStale) await show();
       else forgetPlan();
@@ -302,23 +317,25 @@ function form(old, signal) {
   const keyOf = () => (old ? `${old.namespace}/${old.name}${isPatch ? " in part" : ""}` : "");
 
   async function load() {
+    const mine = ++loads;
     const draft = drafts.get(keyOf());
-    if (draft) texts.restore(draft);
-    else if (isPatch) texts.set("patch.yaml", PATCH, {}, true);
-    else if (!old) texts.set("stack.yaml", FIRST, {}, true);
+    // A patch that stayed in the editor meanwhile would be taken for the whole template.
+    texts.clear();
+    preview.disabled = true;
+    if (old && !isPatch) {
+      const [stack, template, exported] = await Promise.all([
+        call("Stacks/Show", old, signal),
+        draft ? "" : wholeText("Stacks/Template", old, signal),
+        draft ? null : declared(old, 0, signal),
+      ]);
+      if (mine !== loads) return;
+      if (draft) texts.restore(draft);
+      else texts.set("template", template, exported?.files ?? {}, false);
+      fields.set(declaredIn(texts.template()), stack.parameters);
+    } else if (draft) texts.restore(draft);
+    else texts.set(isPatch ? "patch.yaml" : "stack.yaml", isPatch ? PATCH : FIRST, {}, true);
+    preview.disabled = false;
     if (!old) return look();
-    if (isPatch) return;
-    const stack = await call("Stacks/Show", old, signal);
-    if (!draft) {
-      const decoder = new TextDecoder();
-      let template = "";
-      for await (const chunk of stream("Stacks/Template", [old], signal)) {
-        template += decoder.decode(textOf(chunk.data), { stream: true });
-      }
-      const { files } = await declared(old, 0, signal);
-      texts.set("template", template, files ?? {}, false);
-    }
-    fields.set(declaredIn(texts.template()), stack.parameters);
     put(
       problems,
       draft
@@ -334,15 +351,17 @@ function form(old, signal) {
 
   function discard() {
     drafts.delete(keyOf());
+    fields.clear();
     forgetPlan();
     load().catch(refused);
   }
 
   async function begin() {
     const stack = old ? /** @type {Stack} */ (await call("Stacks/Show", old, signal)) : null;
-    setPatch((stack?.counts.total ?? 0) > LARGE);
+    // Somebody may have chosen already.
+    if (loads === 0) setPatch((stack?.counts.total ?? 0) > LARGE);
   }
-  begin().catch(refused);
+  insist(signal, begin).catch(refused);
 
   return el(
     "div",

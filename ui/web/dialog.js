@@ -2,6 +2,12 @@
 
 import { wordsOf } from "./api.js";
 import { el, headingOver, put } from "./dom.js";
+import { notice } from "./notice.js";
+
+/** A question belongs to the page on which it was asked. */
+export function dropQuestion() {
+  document.querySelector("dialog")?.close();
+}
 
 /**
  * Asks, and does it. What is refused is told where it was asked, so that nothing typed is lost.
@@ -61,8 +67,12 @@ export function ask({ title, body, verb, isGrave, type, act }) {
       await act();
       dialog.close();
     } catch (error) {
+      // It may have been closed while the answer was on its way.
+      if (!dialog.open) return notice(wordsOf(error), true);
       put(problem, wordsOf(error));
       look();
+      // The button has lost the focus while it was disabled.
+      if (!dialog.contains(document.activeElement)) go.focus();
     }
   }
 

@@ -157,6 +157,13 @@ export function documents(edited) {
         add("KIND_FILE", name, ENCODER.encode(content), false);
       open(0);
     },
+    /** Nothing can be written until there are texts again. */
+    clear() {
+      all = [];
+      problems = [];
+      writing.clear();
+      put(tabs);
+    },
     all: () => all,
     /** @param {Document[]} kept */
     restore(kept) {

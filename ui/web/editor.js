@@ -25,6 +25,7 @@ export function editor(label, typed) {
     wrap: "off",
     // Until it has its text, which would replace what was typed.
     readonly: true,
+    placeholder: "Loading",
     input: () => (count(), typed(text.value)),
     scroll: () => (gutter.scrollTop = text.scrollTop),
   });
@@ -45,9 +46,17 @@ export function editor(label, typed) {
     set(value, name) {
       text.value = value;
       text.readOnly = false;
+      text.placeholder = "";
       text.setAttribute("aria-label", name);
       count();
       text.scrollTop = gutter.scrollTop = 0;
+    },
+    clear() {
+      text.value = "";
+      text.readOnly = true;
+      text.placeholder = "Loading";
+      count();
+      put(marks);
     },
     /** @param {Problem[]} problems */
     mark(problems) {

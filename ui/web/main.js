@@ -3,6 +3,7 @@
 import { call, CallError, Code } from "./api.js";
 import { changePage } from "./change.js";
 import { clusterPage } from "./cluster.js";
+import { dropQuestion } from "./dialog.js";
 import { el, put } from "./dom.js";
 import { repeat } from "./live.js";
 import { notice, refusal } from "./notice.js";
@@ -38,7 +39,7 @@ function open(place, signal) {
     case "cluster":
       return clusterPage(signal);
     case "new":
-      return changePage(null, signal);
+      return changePage(signal);
     case "stack":
       return stackPage(place, signal);
     case "none":
@@ -47,6 +48,7 @@ function open(place, signal) {
 }
 
 function show() {
+  dropQuestion();
   const place = read(location.pathname);
   for (const link of document.querySelectorAll("header nav a")) {
     const isHere =
@@ -60,7 +62,8 @@ function show() {
     document.title = `${title} · Anneal`;
     return;
   }
-  const isFirst = !current;
+  // Whoever has just signed in had the focus in what is replaced now.
+  const isFirst = !current && !main.contains(document.activeElement);
   current?.closes.abort();
   const closes = new AbortController();
   const page = open(place, closes.signal);
@@ -76,6 +79,7 @@ function show() {
 
 /** @param {string} why */
 function askWho(why) {
+  dropQuestion();
   current?.closes.abort();
   current = null;
   document.title = "Sign in · Anneal";

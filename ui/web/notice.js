@@ -26,19 +26,26 @@ export function notice(text, isProblem = false) {
 }
 
 /**
- * Does what a button is for, and says what became of it; also that it takes a while.
+ * Says that something takes a while, if it does.
+ * @template T
+ * @param {Promise<T>} work
+ */
+export function patiently(work) {
+  const timer = setTimeout(() => notice("This takes a moment."), 500);
+  return work.finally(() => clearTimeout(timer));
+}
+
+/**
+ * Does what a button is for, and says what became of it.
  * @param {() => Promise<unknown>} act
  * @param {string} done
  */
 export async function perform(act, done) {
-  const timer = setTimeout(() => notice("This takes a moment."), 500);
   try {
-    await act();
+    await patiently(act());
     notice(done);
   } catch (error) {
     notice(wordsOf(error), true);
-  } finally {
-    clearTimeout(timer);
   }
 }
 

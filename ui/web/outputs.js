@@ -1,11 +1,11 @@
 // What a stack gives to others, the parameters that it was given, and its template.
 
-import { call, stream } from "./api.js";
+import { call } from "./api.js";
 import { el, put } from "./dom.js";
 import { insist } from "./live.js";
 import { refusal } from "./notice.js";
 import { may } from "./session.js";
-import { textOf } from "./submission.js";
+import { wholeText } from "./submission.js";
 import { duration, name, output as shownOutput, plain, value } from "./words.js";
 
 /** @typedef {import("./types.js").Stack} Stack */
@@ -23,12 +23,18 @@ export function outputsView({ ref, signal }) {
   let revision = -1;
   let status = "";
   let show_secrets = false;
+  /** The address under which the template is saved. */
+  let file = "";
+  signal.addEventListener("abort", () => URL.revokeObjectURL(file), { once: true });
   const values = el("div", {});
   const template = el("div", {});
 
   const load = () =>
     insist(signal, async () => {
-      put(values, ...tables(await call("Stacks/Show", { ...ref, show_secrets }, signal)));
+      const asked = { ...ref, show_secrets };
+      const stack = await call("Stacks/Show", asked, signal);
+      // A late answer must not bring back secrets that were hidden since.
+      if (asked.show_secrets === show_secrets) put(values, ...tables(stack));
     }).catch((error) => put(values, refusal(error)));
 
   /** @param {Stack} stack */
@@ -98,12 +104,11 @@ export function outputsView({ ref, signal }) {
   async function loadTemplate() {
     const heading = el("h2", {}, "Template");
     put(template, heading, el("p", { class: "hint" }, "Loading"));
-    const decoder = new TextDecoder();
-    let text = "";
-    for await (const chunk of stream("Stacks/Template", [ref], signal))
-      text += decoder.decode(textOf(chunk.data), { stream: true });
-    const file = URL.createObjectURL(new Blob([text], { type: "text/yaml" }));
-    signal.addEventListener("abort", () => URL.revokeObjectURL(file), { once: true });
+    const mine = revision;
+    const text = await wholeText("Stacks/Template", ref, signal);
+    if (mine !== revision) return;
+    URL.revokeObjectURL(file);
+    file = URL.createObjectURL(new Blob([text], { type: "text/yaml" }));
     put(
       template,
       el(
@@ -124,14 +129,14 @@ export function outputsView({ ref, signal }) {
   return {
     element: el("div", { class: "wide" }, values, template),
     changed(stack) {
-      const isNew = stack.revision !== revision;
+      const [isNew, hasMoved] = [stack.revision !== revision, stack.status !== status];
+      ({ revision, status } = stack);
       const click = () =>
         insist(signal, loadTemplate).catch((error) => signal.aborted || put(template, refusal(error)));
       if (isNew && stack.counts.total > LARGE)
         put(template, el("button", { type: "button", click }, "Show the template"));
       else if (isNew && stack.status !== "deleted") click();
-      if (isNew || stack.status !== status) load();
-      ({ revision, status } = stack);
+      if (isNew || hasMoved) load();
     },
   };
 }

@@ -38,11 +38,16 @@ function declaredInYaml(template) {
     if (key) found.push({ name: key, description: "", fallback: "", hidden: false });
     const last = found.at(-1);
     if (!last) continue;
-    const said = (/** @type {string} */ word) =>
-      new RegExp(`[\\s{,]${word}:\\s*([^,}]+)`).exec(` ${key ? own.slice(key.length + 1) : own}`)?.[1].trim();
-    last.description ||= said("description") ?? "";
-    last.fallback ||= said("default") ?? "";
-    last.hidden ||= said("hidden") === "true";
+    const said = (/** @type {string} */ word) => {
+      // Only between braces does a comma end a value.
+      const pattern = own.includes("{")
+        ? `[{,]\\s*${word}:\\s*("[^"]*"|'[^']*'|\\[[^\\]]*\\]|[^,{}]+)`
+        : `^\\s+${word}:\\s*(?![>|\\s])(.+?)(?:\\s+#.*)?$`;
+      return new RegExp(pattern).exec(own)?.[1].trim() ?? "";
+    };
+    last.description ||= said("description");
+    last.fallback ||= said("default");
+    last.hidden ||= /^["']?(true|yes|on)\b/i.test(said("hidden"));
   }
   return found;
 }
@@ -69,7 +74,7 @@ export function parameterFields(edited) {
       type: isHidden ? "password" : "text",
       autocomplete: "off",
       spellcheck: "false",
-      placeholder: isHidden ? (old ? "stays as it is" : "") : it.fallback ? `default: ${it.fallback}` : "",
+      placeholder: isHidden ? (old?.given ? "stays as it is" : "") : it.fallback ? `default: ${it.fallback}` : "",
       input: ({ target }) => (typed.set(it.name, target.value), edited()),
     });
     input.value = typed.get(it.name) ?? (old?.given && !isHidden ? value(old.json) : "");
@@ -79,6 +84,9 @@ export function parameterFields(edited) {
       el("label", { for: `parameter-${it.name}` }, name(it.name)),
       input,
       it.description ? el("p", { class: "hint" }, it.description) : null,
+      old?.hidden && !old.given && !it.fallback
+        ? el("p", { class: "hint" }, "Its default is secret and left out: an edited template needs a value.")
+        : null,
     );
   }
 
@@ -89,17 +97,20 @@ export function parameterFields(edited) {
      * @param {ParameterValue[]} [given]
      */
     set(declared, given) {
-      if (given) known = new Map(given.map((it) => [it.name, it]));
+      if (given) {
+        known = new Map(given.map((it) => [it.name, it]));
+        // A field that stays keeps its text.
+        put(element);
+      }
       names = new Set(declared.map((it) => it.name));
-      // A field that is there keeps what is typed.
-      const fields = new Map([...element.children].map((it) => [it.getAttribute("data-key"), it]));
-      put(element, ...declared.map((it) => (given ? null : fields.get(it.name)) ?? field(it)));
+      put(element, ...declared.map(field));
     },
+    clear: () => typed.clear(),
     /** What is to be sent: values, and the names of those that have their defaults again. */
     changed() {
-      const entries = [...typed].filter(
-        ([key, text]) => names.has(key) && (text !== "" || known.get(key)?.given),
-      );
+      // The field of a hidden one is empty from the start, and says that it stays.
+      const wasShown = (/** @type {string} */ key) => known.get(key)?.given && !known.get(key)?.hidden;
+      const entries = [...typed].filter(([key, text]) => names.has(key) && (text !== "" || wasShown(key)));
       return {
         parameters: entries.filter(([, text]) => text !== "").map(([name, value]) => ({ name, value })),
         clear_parameters: entries.filter(([, text]) => text === "").map(([name]) => name),

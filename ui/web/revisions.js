@@ -1,6 +1,6 @@
 // Who changed a stack, what differs from now, and the way back.
 
-import { call, change, stream } from "./api.js";
+import { call, change } from "./api.js";
 import { changes } from "./changes.js";
 import { ask } from "./dialog.js";
 import { el, put } from "./dom.js";
@@ -8,8 +8,8 @@ import { insist } from "./live.js";
 import { notice, refusal } from "./notice.js";
 import { go, toStack } from "./route.js";
 import { author, may } from "./session.js";
-import { textOf } from "./submission.js";
-import { done, name, time } from "./words.js";
+import { wholeText } from "./submission.js";
+import { done, name, parse, time } from "./words.js";
 
 /** @typedef {import("./types.js").Revision} Revision */
 /** @typedef {import("./types.js").Stack} Stack */
@@ -47,14 +47,8 @@ export function revisionsView({ ref, stack, signal }) {
       const place = /** @type {Element} */ (list.querySelector(`[data-key="${it.revision}"] > [aria-live]`));
       put(place, el("p", { class: "hint" }, "Comparing"));
       try {
-        const items = await differences(ref, it.revision, signal);
-        const same = el("p", { class: "hint" }, "It declares the same as now.");
-        const title = el(
-          "p",
-          { class: "hint" },
-          `Going back to revision ${it.revision} would do this to the declaration:`,
-        );
-        put(place, ...(items.length > 0 ? [title, changes(items)] : [same]));
+        const title = `Going back to revision ${it.revision} would do this to the declaration:`;
+        put(place, ...(await comparison(ref, it.revision, title, signal)));
       } catch (error) {
         put(place, refusal(error));
       }
@@ -95,17 +89,13 @@ export function revisionsView({ ref, stack, signal }) {
   function back(to_revision) {
     const found = el("div", { class: "scrolls" }, el("p", { class: "hint" }, "Comparing"));
     const base_revision = stack()?.revision;
-    differences(ref, to_revision, signal).then(
-      (items) =>
-        put(
-          found,
-          items.length > 0 ? changes(items) : el("p", { class: "hint" }, "It declares the same as now."),
-        ),
+    comparison(ref, to_revision, "This changes:", signal).then(
+      (told) => put(found, ...told),
       (error) => put(found, refusal(error)),
     );
     ask({
       title: `Go back to revision ${to_revision}?`,
-      body: [el("p", {}, "It is declared again as a new revision. This changes:"), found],
+      body: [el("p", {}, "It is declared again as a new revision."), found],
       verb: "Go back",
       act: async () => {
         await change("Stacks/Rollback", (request_id) => ({
@@ -140,11 +130,25 @@ export function revisionsView({ ref, stack, signal }) {
  * @returns {Promise<Tree>}
  */
 export async function declared(ref, revision, signal) {
-  const decoder = new TextDecoder();
-  let text = "";
-  for await (const chunk of stream("Stacks/Export", [{ ...ref, revision }], signal))
-    text += decoder.decode(textOf(chunk.data), { stream: true });
-  return JSON.parse(text);
+  return parse(await wholeText("Stacks/Export", { ...ref, revision }, signal));
+}
+
+/**
+ * @param {Ref} ref
+ * @param {number} revision
+ * @param {string} title stands above differences, if there are any
+ * @param {AbortSignal} signal
+ */
+async function comparison(ref, revision, title, signal) {
+  const items = await differences(ref, revision, signal);
+  /** @type {Stack} */
+  const { parameters } = await call("Stacks/Show", ref, signal);
+  const hint = (/** @type {string} */ text) => el("p", { class: "hint" }, text);
+  return [
+    ...(items.length > 0 ? [hint(title), changes(items)] : [hint("No difference is seen.")]),
+    // An export leaves them out.
+    parameters.some((it) => it.hidden) && hint("The values of hidden parameters are not compared."),
+  ];
 }
 
 /**
@@ -157,13 +161,20 @@ export async function declared(ref, revision, signal) {
 async function differences(ref, revision, signal) {
   const [now, then] = [await declared(ref, 0, signal), await declared(ref, revision, signal)];
   /** @param {Tree} it */
-  const parts = (it) => ({
-    resource: it.template?.resources ?? it.template?.Resources ?? {},
-    parameter: it.template?.parameters ?? {},
-    value: it.environment?.parameters ?? {},
-    output: it.template?.outputs ?? {},
-    file: Object.fromEntries(Object.entries(it.files ?? {}).map(([name, content]) => [name, { content }])),
-  });
+  const parts = (it) => {
+    const { resources = {}, parameters = {}, outputs = {}, ...sections } = it.template ?? {};
+    const { parameters: values = {}, ...environment } = it.environment ?? {};
+    return {
+      resource: resources,
+      parameter: parameters,
+      value: values,
+      output: outputs,
+      // Conditions or a registry decide as much as the resources do.
+      section: sections,
+      environment,
+      file: Object.fromEntries(Object.entries(it.files ?? {}).map(([name, content]) => [name, { content }])),
+    };
+  };
   const [a, b] = [parts(now), parts(then)];
   const kinds = /** @type {(keyof typeof a)[]} */ (Object.keys(a));
   return kinds.flatMap((kind) => compare(kind, a[kind], b[kind]));
@@ -176,9 +187,10 @@ async function differences(ref, revision, signal) {
  * @returns {Item[]}
  */
 function compare(kind, now, then) {
-  const names = [...new Set([...Object.keys(now), ...Object.keys(then)])];
+  const sides = [now, then].map((it) => new Map(Object.entries(it ?? {})));
+  const names = [...new Set(sides.flatMap((it) => [...it.keys()]))];
   return names.flatMap((name) => {
-    const [a, b] = [now[name], then[name]];
+    const [a, b] = sides.map((it) => it.get(name));
     if (JSON.stringify(a) === JSON.stringify(b)) return [];
     const type = kind === "resource" ? String((b ?? a)?.type ?? "") : kind;
     const action = a === undefined ? "create" : b === undefined ? "delete" : "update";
@@ -204,7 +216,7 @@ function compare(kind, now, then) {
  */
 function flat(tree) {
   if (tree === undefined) return {};
-  if (typeof tree !== "object" || tree === null) return { value: JSON.stringify(tree) };
+  if (!JSON.stringify(tree).startsWith("{")) return { value: JSON.stringify(tree) };
   const { properties = {}, ...rest } = /** @type {Tree} */ (tree);
   return Object.fromEntries(
     Object.entries({ ...rest, ...properties }).map(([key, it]) => [key, JSON.stringify(it)]),

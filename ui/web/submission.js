@@ -1,5 +1,7 @@
 // A submission as it goes over the wire: a header, each text in parts, and the end.
 
+import { stream } from "./api.js";
+
 /** The most that one message may carry. */
 const PART = 1024 * 1024;
 /** As many arguments as a function takes anywhere. */
@@ -34,7 +36,17 @@ function base64(bytes) {
 }
 
 /**
- * The bytes of a message's field.
- * @param {string} data
+ * A text that a member sends in parts.
+ * @param {string} method
+ * @param {object} request
+ * @param {AbortSignal} signal
  */
-export const textOf = (data) => Uint8Array.from(atob(data), (it) => it.charCodeAt(0));
+export async function wholeText(method, request, signal) {
+  const decoder = new TextDecoder();
+  let text = "";
+  for await (const { data } of stream(method, [request], signal)) {
+    const bytes = Uint8Array.from(atob(data), (it) => it.charCodeAt(0));
+    text += decoder.decode(bytes, { stream: true });
+  }
+  return text;
+}

@@ -130,13 +130,27 @@ export function output(json, isSecret) {
 }
 
 /**
+ * JSON text as values, for `JSON.stringify` to write again. Whole numbers beyond 2^53 keep their digits where the browser can do that.
+ * @param {string} json
+ * @returns {any}
+ */
+export function parse(json) {
+  const { rawJSON } = /** @type {{rawJSON?: (text: string) => object}} */ (JSON);
+  // Looking at each value makes a large template several times slower to read.
+  if (!rawJSON || !/\d{16}/.test(json)) return JSON.parse(json);
+  return JSON.parse(json, (_, it, /** @type {any} */ read = {}) =>
+    Number.isInteger(it) && !Number.isSafeInteger(it) ? rawJSON(read.source) : it,
+  );
+}
+
+/**
  * JSON text as it is read best: a text as itself, anything else on several lines if it is long.
  * @param {string} json
  */
 export function value(json) {
   if (json === "") return "";
   try {
-    const parsed = JSON.parse(json);
+    const parsed = parse(json);
     if (typeof parsed === "string") return parsed;
     const short = JSON.stringify(parsed);
     return short.length <= 60 ? short : JSON.stringify(parsed, null, 2);

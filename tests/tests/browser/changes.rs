@@ -2,6 +2,9 @@
 
 use crate::stage::{DESK, GATED, Stage};
 
+/// As WebDriver writes it.
+const BACKSPACE: char = '\u{e003}';
+
 const SITE: &str = "parameters:
   place: { type: string }
 resources:
@@ -14,6 +17,8 @@ async fn a_change_is_previewed_with_its_values_approved_and_watched() {
     let (browser, site) = (&stage.browser, stage.template(SITE));
     let place = stage.cluster.dir().join("page").display().to_string();
     browser.press("New stack").await;
+    browser.fill("Name", "no name").await;
+    browser.sees_in(".found", "can be no stack name").await;
     browser.fill("Name", "site").await;
     browser.fill("stack.yaml", &site).await;
     browser
@@ -96,6 +101,38 @@ async fn a_failed_stack_goes_back_to_any_revision_with_its_difference_and_is_del
     browser.press("Delete the stack").await;
     browser.sees("This stack was deleted").await;
     assert_eq!(stage.read("page"), None);
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_secret_stays_unless_another_is_typed_and_a_difference_is_seen_wherever_it_is() {
+    let stage = Stage::new(DESK).await;
+    let browser = &stage.browser;
+    let site = "parameters: { word: { type: string, hidden: true, default: usual } }
+conditions: { wanted: false }
+resources:
+  page: { type: Anneal::File, properties: { path: DIR/page, content: { get_param: word } } }
+  extra: { type: OS::Heat::None, condition: wanted }
+  large: { type: OS::Heat::Value, properties: { value: 9007199254740993 } }
+";
+    stage.declare("up site -p word=sesame", site);
+    stage.declare("up site -p word=sesame", &site.replace("false", "true"));
+    stage.visit("stacks/default/site/resource/large").await;
+    browser.sees_in(".sides td", "9007199254740993").await;
+
+    browser.press("Change…").await;
+    browser.fill("word", "x").await;
+    browser.keys(&[BACKSPACE]).await;
+    browser.press("Preview").await;
+    browser.sees("Nothing would change").await;
+
+    browser.press("Revisions").await;
+    browser.press("Go back to it…").await;
+    browser.lists("dialog dd", &["true → false"]).await;
+    browser.sees("hidden parameters are not compared").await;
+    browser.run("history.back()").await;
+    browser.lists("dialog", &[]).await;
+    browser.press("Discard it").await;
     stage.end().await;
 }
 
