@@ -3,6 +3,7 @@
 import { call } from "./api.js";
 import { el, put } from "./dom.js";
 import { insist } from "./live.js";
+import { refusal } from "./notice.js";
 import { toResource } from "./route.js";
 import { clock, name, plain } from "./words.js";
 
@@ -82,7 +83,8 @@ export function history(stack, resource, signal, page_size = 100) {
     const page = await call("Events/List", request, signal);
     const earlier = /** @type {StackEvent[]} */ (page.events).filter((it) => !known.has(keyOf(it)));
     for (const event of earlier) known.add(keyOf(event));
-    events.push(...earlier);
+    // The answer may have newer ones than were told while it was on its way.
+    events = [...events, ...earlier].sort((a, b) => b.index - a.index || b.sequence - a.sequence);
     page_token = page.next_page_token;
     from_index = 0;
     isKnown = true;
@@ -92,7 +94,7 @@ export function history(stack, resource, signal, page_size = 100) {
   draw();
   return {
     element,
-    load: () => insist(signal, load),
+    load: () => insist(signal, load).catch((error) => element.replaceChildren(refusal(error))),
     /** @param {StackEvent} event */
     add(event) {
       if ((resource && event.resource !== resource) || known.has(keyOf(event))) return;

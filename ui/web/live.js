@@ -28,6 +28,17 @@ function say(what, why) {
   if (place) put(place, reason ? el("span", {}, `Not live: ${reason}. Trying again.`) : null);
 }
 
+/**
+ * Says why something is tried again. A refusal that stays is thrown, and then nothing is tried any more.
+ * @param {object} what
+ * @param {unknown} error
+ */
+function failed(what, error) {
+  const isPassing = error instanceof CallError && error.isPassing;
+  say(what, isPassing ? wordsOf(error) : "");
+  if (!isPassing) throw error;
+}
+
 /** @param {AbortSignal} signal */
 function seen(signal) {
   if (!document.hidden) return Promise.resolve();
@@ -88,10 +99,7 @@ export async function follow(method, request, signal, each) {
       }
     } catch (error) {
       if (signal.aborted) return;
-      if (!cut.signal.aborted) {
-        if (!(error instanceof CallError && error.isPassing)) throw error;
-        say(me, wordsOf(error));
-      }
+      if (!cut.signal.aborted) failed(me, error);
     } finally {
       signal.removeEventListener("abort", end);
       cut.abort();
@@ -118,8 +126,7 @@ export async function repeat(signal, ask) {
       say(me, "");
     } catch (error) {
       if (signal.aborted) return;
-      if (!(error instanceof CallError && error.isPassing)) throw error;
-      say(me, wordsOf(error));
+      failed(me, error);
     }
     await sleep(pause, signal);
   }

@@ -44,6 +44,8 @@ export function picture({ ref, stack, checked, signal }, place) {
   let drifted = [];
   /** How many the stack had when those were sought. */
   let drifts = 0;
+  /** As many as before may be others. */
+  let hasDriftedAnew = false;
 
   const drawing = graph(ref, signal);
   const loading = el("p", { class: "hint" }, "Loading");
@@ -85,7 +87,7 @@ export function picture({ ref, stack, checked, signal }, place) {
       return;
     }
     const closes = new AbortController();
-    signal.addEventListener("abort", () => closes.abort(), { once: true });
+    signal.addEventListener("abort", () => closes.abort(), { signal: closes.signal });
     const differences = () => checked()?.drifts.find((it) => it.resource === resource)?.differences ?? [];
     open = { name: resource, is: resourcePanel(ref, resource, differences, closes.signal), closes };
     side.replaceChildren(open.is.element);
@@ -138,7 +140,8 @@ export function picture({ ref, stack, checked, signal }, place) {
       drawing.set(overview);
       draw();
     }
-    if (now && driftsIn(now) !== drifts) {
+    if (now && (hasDriftedAnew || driftsIn(now) !== drifts)) {
+      hasDriftedAnew = false;
       drifted = await findDrifted(ref, driftsIn(now), signal);
       drifts = driftsIn(now);
       drawing.mark(drifted.map((it) => it.name));
@@ -156,8 +159,7 @@ export function picture({ ref, stack, checked, signal }, place) {
     },
     happened(event) {
       isDue = true;
-      // As many as before may be others.
-      if (event.kind === "drifted") drifts = -1;
+      hasDriftedAnew ||= event.kind === "drifted";
       open?.is.add(event);
     },
     move(next) {

@@ -10,7 +10,7 @@ import { refusal } from "./notice.js";
 import { badge, MEANING } from "./phases.js";
 import { resourceActions } from "./resource_actions.js";
 import { toResource, toStack } from "./route.js";
-import { name, number, plain, secret, time, value } from "./words.js";
+import { name, number, parse, plain, secret, time, value } from "./words.js";
 import { chain, whyResource } from "./why.js";
 
 /** @typedef {import("./types.js").Resource} Resource */
@@ -55,29 +55,40 @@ export function resourcePanel(stack, resource, differences, signal) {
 
   let dueAt = 0;
   let hasHappened = false;
-  repeat(signal, async () => {
-    if (!hasHappened && Date.now() < dueAt) return PAUSE_MS;
-    [hasHappened, dueAt] = [false, 0];
+  let isKnown = false;
+
+  async function look() {
     const request = { stack, name: resource, properties: true, desired: true };
     /** @type {Resource} */
     const shown = await call("Resources/Show", request, signal);
+    isKnown = true;
+    if (shown.phase === "in_flight") printed.wake();
     const steps = shown.phase === "settled" ? [] : await chain(stack, resource, signal);
     put(top, ...about(shown), ...whyResource(stack, steps), resourceActions(stack, shown));
     put(rest, ...sides(shown, differences()), ...neighbours(stack, shown));
-    dueAt = Date.now() + (shown.phase === "settled" ? SETTLED_PAUSE_MS : MOVING_PAUSE_MS);
+    return shown.phase === "settled" ? SETTLED_PAUSE_MS : MOVING_PAUSE_MS;
+  }
+
+  /**
+   * A later revision may declare it again.
+   * @param {unknown} error
+   */
+  function gone(error) {
+    if (!(error instanceof CallError && error.code === Code.NOT_FOUND)) throw error;
+    const words = `The stack has no such resource${isKnown ? " any more" : ""}.`;
+    put(top, el("p", { class: "whole", role: "status" }, words));
+    put(rest);
+    return SETTLED_PAUSE_MS;
+  }
+
+  repeat(signal, async () => {
+    if (!hasHappened && Date.now() < dueAt) return PAUSE_MS;
+    [hasHappened, dueAt] = [false, 0];
+    const pause = await look().catch(gone);
+    dueAt = Date.now() + pause;
     return PAUSE_MS;
   }).catch((error) => {
-    const isGone = error instanceof CallError && error.code === Code.NOT_FOUND;
-    put(
-      top,
-      isGone
-        ? el(
-            "p",
-            { class: "whole", role: "status" },
-            "The stack has no such resource any more. Its history is below.",
-          )
-        : refusal(error),
-    );
+    put(top, refusal(error));
     put(rest);
   });
 
@@ -85,7 +96,9 @@ export function resourcePanel(stack, resource, differences, signal) {
     element,
     /** @param {StackEvent} event */
     add(event) {
-      hasHappened ||= event.resource === resource;
+      if (event.resource !== resource) return;
+      hasHappened = true;
+      printed.wake();
       events.add(event);
     },
   };
@@ -144,7 +157,7 @@ function sides(shown, checked) {
   const propertyOf = (/** @type {Difference} */ it) => it.path.split("/")[1];
   const isKnown = shown.phase === "settled" && (!hasDrifted(shown) || differences.length > 0);
   /** @type {Record<string, unknown>} */
-  const declared = shown.properties_json ? JSON.parse(shown.properties_json) : {};
+  const declared = shown.properties_json ? parse(shown.properties_json) : {};
   const found = new Map(shown.attributes.map((it) => [it.name, it.json]));
   const secrets = new Set(shown.attributes.filter((it) => it.sensitive).map((it) => it.name));
   const names = [...new Set([...differences.map(propertyOf), ...Object.keys(declared), ...found.keys()])];

@@ -44,7 +44,8 @@ export function resourceActions(stack, resource) {
         )
       : null,
     hook ? now("Let it go on", () => verb("Signals/ClearHook", { hook }), `${name} goes on.`) : null,
-    resource.awaits_signal || type.endsWith("WaitConditionHandle")
+    // A wait condition is told through its handle.
+    (resource.awaits_signal && !type.endsWith("WaitCondition")) || type.endsWith("WaitConditionHandle")
       ? el("button", { type: "button", "data-key": "signal", click: () => signal(name, verb) }, "Signal…")
       : null,
     type === "Anneal::Process" && phase === "settled" ? now("Restart", restart, `${name} runs again.`) : null,

@@ -65,6 +65,7 @@ export function stackPage(first, signal) {
   /** @type {{is: StackView, closes: AbortController} | null} */
   let view = null;
   let announced = "";
+  let isLost = false;
   /** The revision about which somebody was asked who made it. */
   let asked = -1;
 
@@ -77,7 +78,7 @@ export function stackPage(first, signal) {
   function open() {
     view?.closes.abort();
     const closes = new AbortController();
-    signal.addEventListener("abort", () => closes.abort(), { once: true });
+    signal.addEventListener("abort", () => closes.abort(), { signal: closes.signal });
     /** @type {Context} */
     const context = { ref, stack: () => stack, checked: () => checked, signal: closes.signal };
     const make = {
@@ -184,11 +185,7 @@ export function stackPage(first, signal) {
   async function tellGone() {
     view?.closes.abort();
     tabs.hidden = true;
-    const all = el("a", { class: "button", href: "/ui/stacks" }, "All stacks");
-    put(
-      body,
-      el("div", { class: "empty" }, el("p", {}, "This stack was deleted, and all that it had made."), all),
-    );
+    put(body, instead("This stack was deleted, and all that it had made."));
     const { entries } = await call(
       "Cluster/Audit",
       { namespace: ref.namespace, stack: ref.name, page_size: 10 },
@@ -197,28 +194,14 @@ export function stackPage(first, signal) {
     const last = /** @type {import("./types.js").AuditEntry[]} */ (entries).find(
       (it) => it.action === "delete",
     );
-    if (last)
-      put(
-        body,
-        el(
-          "div",
-          { class: "empty" },
-          el(
-            "p",
-            {},
-            "This stack was deleted ",
-            time(last.time_ms),
-            last.by ? " by " : "",
-            name(last.by),
-            ", and all that it had made.",
-          ),
-          all,
-        ),
-      );
+    if (!last) return;
+    const how = [time(last.time_ms), last.by && " by ", name(last.by)];
+    put(body, instead("This stack was deleted ", ...how, ", and all that it had made."));
   }
 
   /** @param {unknown} error */
   function lost(error) {
+    isLost = true;
     const isGone = error instanceof CallError && error.code === Code.NOT_FOUND;
     if (isGone && stack) {
       stack = { ...stack, status: "deleted" };
@@ -226,18 +209,8 @@ export function stackPage(first, signal) {
       return tellGone();
     }
     view?.closes.abort();
-    tabs.replaceChildren();
-    put(
-      body,
-      isGone
-        ? el(
-            "div",
-            { class: "empty" },
-            el("p", {}, "There is no stack of this name."),
-            el("a", { class: "button", href: "/ui/stacks" }, "All stacks"),
-          )
-        : refusal(error),
-    );
+    tabs.hidden = true;
+    body.replaceChildren(isGone ? instead("There is no stack of this name.") : refusal(error));
   }
 
   draw();
@@ -271,6 +244,8 @@ export function stackPage(first, signal) {
     /** @param {Place} next */
     move(next) {
       if (next.page !== "stack" || next.namespace !== ref.namespace || next.name !== ref.name) return null;
+      // Made anew, the page finds out whether there is such a stack again.
+      if (isLost) return null;
       const isSame = next.view === place.view && view?.is.move !== undefined;
       place = next;
       draw();
@@ -284,6 +259,15 @@ export function stackPage(first, signal) {
       return titleOf();
     },
   };
+}
+
+/**
+ * In place of a stack that is not there.
+ * @param {import("./dom.js").Child[]} words
+ */
+function instead(...words) {
+  const all = el("a", { class: "button", href: "/ui/stacks" }, "All stacks");
+  return el("div", { class: "empty" }, el("p", {}, ...words), all);
 }
 
 /**

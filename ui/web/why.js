@@ -61,7 +61,7 @@ const explainResource = (stack, resource, signal) =>
  * @param {number} many have drifted
  */
 export function whyDrifted(stack, found, many) {
-  const named = found.slice(0, NAMED).map((it) => reasonOf(stack, it.name, "drifted", it.reason));
+  const named = found.slice(0, NAMED).map((it) => reasonOf(stack, [it.name], "drifted", it.reason));
   const events = el("a", { href: toStack(stack, "events") }, "the events");
   return [
     named.length > 0 && el("ul", { class: "reasons" }, ...named),
@@ -95,6 +95,13 @@ export function whyStack(stack, explained, overview) {
       .split(": ")[1]
       ?.split(", ")
       .every((it) => isTold.has(it));
+  // The members of a group mostly fail alike, and would push everything else out of sight.
+  /** @type {Map<string, typeof told>} */
+  const alike = new Map();
+  for (const it of told) {
+    const key = `${it.phase} ${it.why} ${heldUp(overview, it.resource) > 0 ? it.resource : ""}`;
+    alike.set(key, [...(alike.get(key) ?? []), it]);
+  }
   const whole = explained.reasons.slice(0, first).filter((reason) => !reason.split("; ").every(isNamed));
   const others = PHASES.filter((phase) => phase !== "settled" && stack.counts[phase] > 0).map((phase) => {
     const named = (overview?.notable ?? []).filter((it) => it.phase === phase && !isTold.has(it.name));
@@ -106,7 +113,11 @@ export function whyStack(stack, explained, overview) {
     el(
       "ul",
       { class: "reasons" },
-      ...told.map((it) => reasonOf(stack, it.resource, it.phase, it.why, heldUp(overview, it.resource))),
+      ...[...alike.values()].map((all) => {
+        const [{ resource, phase, why }] = all;
+        const names = all.map((it) => it.resource);
+        return reasonOf(stack, names, phase, why, heldUp(overview, resource));
+      }),
     ),
     ...others
       .filter((it) => it.left > 0)
@@ -130,20 +141,20 @@ export function whyStack(stack, explained, overview) {
 
 /**
  * @param {Ref} stack
- * @param {string} resource
+ * @param {string[]} resources that have this reason
  * @param {Phase | "drifted"} phase
  * @param {string} why
  * @param {number} [holds] how many others wait for it
  */
-function reasonOf(stack, resource, phase, why, holds = 0) {
+function reasonOf(stack, resources, phase, why, holds = 0) {
   return el(
     "li",
-    { "data-key": resource, class: `is-${phase}` },
+    { "data-key": resources[0], class: `is-${phase}` },
     sign(phase),
     el(
       "div",
       {},
-      el("a", { href: toResource(stack, resource) }, name(resource)),
+      ...links(stack, resources),
       " ",
       el("span", { class: "unseen" }, plain(phase)),
       el("p", {}, why),
@@ -251,7 +262,7 @@ export function whyResource(stack, steps) {
       ? el(
           "ol",
           { class: "chain", "aria-label": "What it waits for, down to the cause" },
-          ...below.map((step) => reasonOf(stack, step.name, step.phase, step.why)),
+          ...below.map((step) => reasonOf(stack, [step.name], step.phase, step.why)),
         )
       : null,
     others,

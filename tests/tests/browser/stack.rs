@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::symlink;
 
-use crate::stage::{DESK, HELD_UP, Stage};
+use crate::stage::{DESK, FINE, GATED, HELD_UP, Stage};
 
 /// Whether a line of the graph goes behind a box.
 const CROSSES: &str = "
@@ -53,6 +53,24 @@ async fn what_waits_leads_to_what_holds_it_up_and_goes_on_when_that_is_mended() 
     browser.sees_in(".events", "created").await;
     browser.press("Cluster").await;
     browser.sees_in(".events", "retry shop / net").await;
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_open_resource_is_followed_when_it_starts_goes_and_comes_back() {
+    let stage = Stage::new(DESK).await;
+    let browser = &stage.browser;
+    let late = "  late: { type: Anneal::Command, depends_on: slow, properties: { create: 'echo at last' } }";
+    let work = format!("{GATED}{late}");
+    stage.declare("stack create work", &work);
+    stage.visit("stacks/default/work/resource/late").await;
+    browser.sees("waits for slow").await;
+    stage.write("gate", "");
+    browser.sees_in(".log", "at last").await;
+    stage.declare("up work", FINE);
+    browser.sees("no such resource any more").await;
+    stage.declare("up work", &work);
+    browser.sees_in(".resource", "it is as declared").await;
     stage.end().await;
 }
 
