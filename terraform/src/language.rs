@@ -177,6 +177,11 @@ impl<'a> Reader<'a> {
         let mut open = 0_usize;
         loop {
             match self.next() {
+                None if open > 0 => {
+                    // The end of the file says nothing of where to look.
+                    self.at = from;
+                    return Err("a bracket of this value is never closed".to_owned());
+                }
                 None => break,
                 Some('"') => self.quoted()?,
                 Some('#') => self.skip(false)?,
@@ -389,6 +394,7 @@ resource "aws_instance" "web" { // another "one
         for (text, line) in [
             ("a = 1\nb {", 2),
             ("a = <<X\nb", 2),
+            ("a = 1\nb = [{ c = 2 }\nd = 3\n", 2),
             ("a = \"b", 1),
             (&deep, 1),
             ("?", 1),
