@@ -200,7 +200,7 @@ impl Call {
             client: self.client(embedded.address())?.build().map_err(usage)?,
             embedded: Some(embedded),
         };
-        if purpose == Purpose::Act
+        if purpose != Purpose::Look
             && let Err(failure) = self.engine_is_there(&session.client).await
         {
             session.close().await;
@@ -245,6 +245,13 @@ impl Session {
     /// Whether the cluster lives in this process, and ends with it.
     pub(crate) fn is_embedded(&self) -> bool {
         self.embedded.is_some()
+    }
+
+    /// The command has made its change: an embedded member carries out what follows from it.
+    pub(crate) fn begin_work(&self) {
+        if let Some(embedded) = &self.embedded {
+            embedded.begin_work();
+        }
     }
 
     /// Waits for an answer. Where the cluster lives in this process, Ctrl-C ends the wait alone: what its engine does meanwhile

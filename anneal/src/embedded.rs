@@ -4,6 +4,7 @@
 //! Knows where it lives and how long it lives: as long as one command. Nothing of what the command does.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anneal_node::member::{Config, Member, MemberError};
@@ -39,6 +40,9 @@ pub(crate) enum Purpose {
     Look,
     /// To carry out actions.
     Act,
+    /// To take a change, and to carry out actions after [`Embedded::begin_work`]. What an earlier command has left to do would else
+    /// run ahead of the change: a stack could be gone before it is asked for, or lose what the change wants to keep.
+    Change,
 }
 
 impl Purpose {
@@ -46,7 +50,7 @@ impl Purpose {
     pub(crate) fn of(patience: Patience) -> Self {
         match patience {
             Patience::Committed => Self::Look,
-            Patience::Endless | Patience::Limited(_) => Self::Act,
+            Patience::Endless | Patience::Limited(_) => Self::Change,
         }
     }
 }
@@ -100,6 +104,15 @@ impl Embedded {
         &self.address
     }
 
+    /// The command has made its [change](Purpose::Change).
+    pub(crate) fn begin_work(&self) {
+        let config = self.member.as_ref().map(|it| &it.context().config);
+        if let Some(after) = config.and_then(|config| config.assigns_after.as_ref()) {
+            // It may have begun already.
+            let _ = after.set(());
+        }
+    }
+
     /// Ends it in order: what runs is finished. A signal ends it at once.
     pub(crate) async fn close(self) {
         let Some(member) = self.member else {
@@ -141,7 +154,8 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
     };
     match purpose {
         Purpose::Look => config.capacity = 0,
-        Purpose::Act => {
+        Purpose::Act | Purpose::Change => {
+            config.assigns_after = (purpose == Purpose::Change).then(Arc::default);
             // Nobody else is there whom a newer level could leave behind.
             config.raise_level_after = Some(Duration::ZERO);
             // Nor is there anybody who would go on with a migration that was killed half-way.
@@ -149,7 +163,7 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
         }
     }
     let member = Member::start(config, providers::registry()).await?;
-    if purpose == Purpose::Act {
+    if purpose != Purpose::Look {
         // What is asked for next is done by the newest rules. A directory whose cluster has other members keeps its level.
         member.replica().until_newest_level(LEVEL_PATIENCE).await;
     }

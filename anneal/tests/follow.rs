@@ -316,16 +316,27 @@ fn hints_never_undo_what_was_asked_for() {
     assert_eq!(live.expect("it was made"), "ben");
 
     hinted(&["stack", "delete", "shop"], "anneal down shop");
-    // What was deleted before this command looked is not told by it.
-    let down = anneal_in(here, &["down", "shop"]);
-    assert_eq!(down.code, 0, "{}{}", down.stdout, down.stderr);
-    assert!(!here.join("live").exists());
-
-    let up = anneal_in(here, &["up", "-f", "shop.yaml", "-p", "who=anna"]);
-    assert_eq!(up.code, 0, "{}{}", up.stdout, up.stderr);
     let down = anneal_in(here, &["down", "shop"]);
     assert_eq!(down.code, 0, "{}{}", down.stdout, down.stderr);
     assert!(down.stdout.contains("deleted: gate"), "{}", down.stdout);
+    assert!(!here.join("live").exists());
+}
+
+#[test]
+fn what_was_left_to_do_does_not_run_ahead_of_the_next_change() {
+    let directory = directory(GATED);
+    let here = directory.path();
+    fs::write(here.join("go"), "").expect("the gate is open");
+    let up = ["up", "-f", "shop.yaml", "-p", "who=anna"];
+    assert_eq!(anneal_in(here, &up).code, 0);
+    fs::remove_file(here.join("begun")).expect("it was begun");
+    assert_eq!(anneal_in(here, &["stack", "delete", "shop"]).code, 0);
+
+    assert_eq!(anneal_in(here, &["down", "another"]).code, 1);
+    assert!(here.join("live").exists());
+    let again = anneal_in(here, &up);
+    assert_eq!(again.code, 0, "{}{}", again.stdout, again.stderr);
+    assert!(!here.join("begun").exists(), "{}", again.stdout);
 }
 
 #[test]

@@ -49,7 +49,7 @@ pub(crate) struct Down {
 impl Down {
     /// Does it.
     pub(crate) async fn run(self, call: &Call) -> Outcome {
-        let session = call.open(Purpose::Act).await?;
+        let session = call.open(Purpose::Change).await?;
         let outcome = async {
             let name = self.stack_name(call, &session.client).await?;
             let stack = call.stack(&name);

@@ -105,7 +105,7 @@ impl Up {
         submission.plan_id = self.plan.plan;
         let purpose = match self.preview {
             true => Purpose::Look,
-            false => Purpose::Act,
+            false => Purpose::Change,
         };
         let session = call.open_or_make(purpose).await?;
         let outcome = async {
@@ -134,6 +134,8 @@ async fn follow(
     looks: bool,
     patience: Patience,
 ) -> Outcome {
+    // A look needs the engine too.
+    session.begin_work();
     let began = Instant::now();
     let goal = Goal::Converged {
         revision: reply.revision,

@@ -188,6 +188,7 @@ pub(crate) async fn conclude(
     if patience == Patience::Committed {
         return ending::committed(call, session, &change, goal).await;
     }
+    session.begin_work();
     let progress = || match call.form() {
         Form::Table => Progress::for_people(call.progress_interval()),
         Form::Json => Progress::aside(call.interval_for_programs()),

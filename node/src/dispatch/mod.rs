@@ -30,7 +30,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anneal_provider::Registry;
-use tokio::sync::watch;
+use tokio::sync::{SetOnce, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
 use crate::lease::clock::BootTime;
@@ -57,6 +57,8 @@ pub struct Dispatch {
     pub observation: observe::Settings,
     /// How much history stacks keep.
     pub history: HistoryLimits,
+    /// No action is assigned before this is set.
+    pub assigns_after: Option<Arc<SetOnce<()>>>,
     /// Where the hub of the present leadership is shown.
     pub hub: watch::Sender<Option<Arc<Hub>>>,
     /// Where the observer of the present leadership is shown.
@@ -142,7 +144,13 @@ impl Dispatch {
         parts.spawn(ends("reports", reports::run(r, l, h, inflow.intake)));
         let (r, l, h) = (replica.clone(), leadership.clone(), hub.clone());
         let assigner = assign::Assigner::new(r, l, h, self.registry.clone());
-        parts.spawn(ends("assign", assigner.run()));
+        let after = self.assigns_after.clone();
+        parts.spawn(ends("assign", async move {
+            if let Some(after) = after {
+                after.wait().await;
+            }
+            assigner.run().await
+        }));
         let (r, l, h) = (replica.clone(), leadership.clone(), hub.clone());
         let (observer, observing) =
             observe::start(r, l, h, &self.registry, self.observation, inflow.answers);

@@ -78,6 +78,7 @@ pub fn start(
         revisions,
         observation: observe::Settings::default(),
         history: context.config.history,
+        assigns_after: context.config.assigns_after.clone(),
         hub,
         observer,
     });

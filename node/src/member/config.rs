@@ -3,6 +3,7 @@
 use std::{net::ToSocketAddrs, path::PathBuf, sync::Arc, time::Duration};
 
 use anneal_statemachine::command::Settings;
+use tokio::sync::SetOnce;
 
 use super::{KeySource, MemberError};
 use crate::{
@@ -46,6 +47,8 @@ pub struct Config {
     pub labels: Vec<(String, String)>,
     /// Actions at a time; 0: no engine runs here.
     pub capacity: u32,
+    /// While it leads, it assigns no action before this is set; `None`: it does at once.
+    pub assigns_after: Option<Arc<SetOnce<()>>>,
     /// Certificates.
     pub tls: Option<TlsFiles>,
     /// Where the key comes from with which everything that it writes is encrypted; `None`: it is not.
@@ -93,6 +96,7 @@ impl Config {
             host_id: None,
             labels: Vec::new(),
             capacity: CAPACITY,
+            assigns_after: None,
             tls: None,
             any_certificate: false,
             encryption: None,
