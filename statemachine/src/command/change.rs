@@ -65,6 +65,17 @@ pub enum ReplacementPolicy {
     DeleteFirst,
 }
 
+impl ReplacementPolicy {
+    /// Whether the old instance is deleted before its successor is made.
+    pub fn deletes_first(self, may_share_name: bool) -> bool {
+        match self {
+            Self::ByType => may_share_name,
+            Self::CreateFirst => false,
+            Self::DeleteFirst => true,
+        }
+    }
+}
+
 /// What is done about drift that observation finds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Drift {

@@ -1,7 +1,7 @@
 //! Which instance is the current one: forgetting what never came to be, taking back, replacing. Needs
 //! no provider and no entry of its own. Knows nothing of engines.
 
-use crate::command::{ReplacementPolicy, TypeTraits};
+use crate::command::TypeTraits;
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId};
@@ -114,13 +114,8 @@ impl ApplyContext<'_> {
         let resource = self.state.resource(id);
         let current = resource.current.expect("only what is there is replaced");
         let policy = resource.policy().map(|policy| policy.replacement);
-        let delete_first = match policy.unwrap_or_default() {
-            ReplacementPolicy::DeleteFirst => true,
-            ReplacementPolicy::CreateFirst => false,
-            ReplacementPolicy::ByType => {
-                may_share_name && self.state.has(Feature::TypeChoosesOrder)
-            }
-        };
+        let may_share_name = may_share_name && self.state.has(Feature::TypeChoosesOrder);
+        let delete_first = policy.unwrap_or_default().deletes_first(may_share_name);
         let wanted = desired_fingerprint(self.state, id).map(Box::new);
         self.emit_instance(current, EventKind::Replacing, because);
         self.depose(current, delete_first);

@@ -103,6 +103,25 @@ fn is_right(state: &State, id: InstanceId) -> bool {
         && row.fingerprint == desired_fingerprint(state, row.resource)
 }
 
+/// The resources whose replacements these instances may have had to go before, as far as nothing of them is deleted yet.
+fn replaced_below(state: &State, above: BTreeSet<InstanceId>) -> BTreeSet<ResourceId> {
+    let (mut open, mut seen) = (Vec::from_iter(above.iter().copied()), above);
+    let mut replaced = BTreeSet::new();
+    while let Some(id) = open.pop() {
+        let below = state.instance(id).row.requires.iter();
+        for below in below.filter(|below| seen.insert(**below)) {
+            let row = &state.instance(*below).row;
+            if row.replaced_along {
+                open.push(*below);
+            }
+            if row.goes_first() && row.may_come_back() {
+                replaced.insert(row.resource);
+            }
+        }
+    }
+    replaced
+}
+
 impl ApplyContext<'_> {
     /// If an instance makes way, these go before it, as far as they stand on it or on each other.
     pub(crate) fn take_along(&mut self, id: InstanceId, along: &[InstanceId]) {
@@ -117,24 +136,40 @@ impl ApplyContext<'_> {
     /// An instance stays after all, and so does what was to go with it.
     pub(crate) fn take_nothing_along(&mut self, id: InstanceId) {
         self.mark_along(id, false);
-        self.mark_above(id, false, |state, above| {
+        let spared = self.mark_above(id, false, |state, above| {
             state.instance(above).row.replaced_along
         });
+        // A mark does not say for whose sake it was made. Other replacements below it are taken back too, and their providers asked
+        // again: keeping the mark might delete what can stay, and dropping it might leave them waiting for ever.
+        for other in replaced_below(self.state, spared) {
+            if self
+                .state
+                .resource_mut(other)
+                .row
+                .replacing
+                .take()
+                .is_some()
+            {
+                self.touch_resource(other);
+                self.enqueue(other);
+            }
+        }
     }
 
-    /// Marks what stands on an instance and `fits`, and so on upwards.
+    /// Marks what stands on an instance and `fits`, and so on upwards. Gives those.
     fn mark_above(
         &mut self,
         id: InstanceId,
         goes: bool,
         fits: impl Fn(&State, InstanceId) -> bool,
-    ) {
+    ) -> BTreeSet<InstanceId> {
         let (mut open, mut found) = (vec![id], BTreeSet::new());
         while let Some(below) = open.pop() {
             let above = self.state.requirers_of(below);
             open.extend(above.filter(|above| fits(self.state, *above) && found.insert(*above)));
         }
-        found.into_iter().for_each(|id| self.mark_along(id, goes));
+        found.iter().for_each(|id| self.mark_along(*id, goes));
+        found
     }
 
     /// Keeps whether an instance goes before what it refers to, and whether others may have to go before it.
