@@ -62,6 +62,8 @@ pub struct TypeSchema {
     pub any_attribute: bool,
     /// The reference id (what `get_resource` gives) is a secret.
     pub secret_reference_id: bool,
+    /// There is nothing that `get_resource` could give.
+    pub no_reference_id: bool,
     /// What comes before a resource of this type although it refers to nothing of it.
     pub comes_after: Vec<ComesAfter>,
 }

@@ -40,7 +40,7 @@ pub(crate) const ABLE: ClientCapabilities = ClientCapabilities {
     write_only_attributes_allowed: true,
 };
 /// The attribute that names an object, in nearly all types.
-const ID: &str = "id";
+pub(crate) const ID: &str = "id";
 
 /// A type of a configured provider, and where its calls go.
 pub(crate) struct Resource<'a> {

@@ -27,11 +27,12 @@ pub(super) fn type_schema(schema: &provider::TypeSchema) -> template::TypeSchema
             (attribute.name.clone(), template::AttributeSchema { secret })
         })
         .collect();
-    let secret_reference_id = match &schema.reference {
-        provider::Reference::PhysicalId => false,
-        provider::Reference::Attribute(name) => schema
-            .attribute(name)
-            .is_some_and(|attribute| attribute.secret),
+    let (secret_reference_id, no_reference_id) = match &schema.reference {
+        provider::Reference::PhysicalId => (false, false),
+        provider::Reference::Attribute(name) => match schema.attribute(name) {
+            Some(attribute) => (attribute.secret, false),
+            None => (false, provider::is_hosted(&schema.name)),
+        },
     };
     template::TypeSchema {
         source: schema.source.as_deref().map(str::to_owned),
@@ -40,6 +41,7 @@ pub(super) fn type_schema(schema: &provider::TypeSchema) -> template::TypeSchema
         any_property: schema.any_property,
         any_attribute: schema.any_attribute,
         secret_reference_id,
+        no_reference_id,
         comes_after: schema.comes_after.iter().map(comes_after).collect(),
     }
 }

@@ -35,7 +35,13 @@ impl<'a, 't> Folder<'a, 't, '_> {
                 ),
             ));
         };
-        self.neighbour(&resource, entry)?;
+        let schema = self.neighbour(&resource, entry)?.schema();
+        if schema.is_some_and(|schema| schema.no_reference_id) {
+            let message = format!(
+                "{resource} has no id that get_resource could give: name one of its attributes, as in get_attr: [{resource}, name]"
+            );
+            return Err(self.error(entry.value, message));
+        }
         let resource = self.scope.level.name_of(&resource);
         self.uses.references.insert(Reference {
             resource: resource.clone(),

@@ -536,6 +536,7 @@ pub(crate) static ANYTHING: TypeSchema = TypeSchema {
     any_property: true,
     any_attribute: true,
     secret_reference_id: false,
+    no_reference_id: false,
     comes_after: Vec::new(),
 };
 

@@ -2,8 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use anneal_provider::{AttributeSchema, Kind, Nested, OnChange, PropertySchema, TypeSchema, When};
+use anneal_provider::{
+    AttributeSchema, Kind, Nested, OnChange, PropertySchema, Reference, TypeSchema, When,
+};
 
+use crate::resource::ID;
 use crate::schema::{Attribute, AttributeKind, Members, NestedBlock, Nesting, Schema};
 use crate::value::Type;
 
@@ -26,6 +29,7 @@ pub fn type_schema(name: &str, schema: &Schema, is_data_source: bool) -> TypeSch
     described.attributes = all
         .map(|(about, secret)| if secret { about.secret() } else { about })
         .collect();
+    described.reference = Reference::Attribute(ID.to_owned());
     // Nothing in the protocol finds an object whose id was lost.
     described.capabilities.finds = When::Never;
     if is_data_source {

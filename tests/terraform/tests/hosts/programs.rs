@@ -67,3 +67,15 @@ fn a_provider_that_nobody_has_is_named_with_what_to_type() {
     );
     anneal.ok(&["stack", "update", "stack", "-f", "stack.yaml", "--wait"]);
 }
+
+#[test]
+fn a_type_without_an_id_has_none_to_refer_to() {
+    let stage = Stage::new(1, &[("REHEARSAL_TYPES", "1")]);
+    let things = "  plain: { type: rehearsal_0 }
+  user: { type: rehearsal_thing, properties: { name: user, place: { get_resource: plain } } }
+";
+    stage.declare("stack", things);
+    let refused = stage.anneal().run(&["up", "stack.yaml"]);
+    assert_eq!(refused.code, 1, "{}", refused.out);
+    assert!(refused.err.contains("plain has no id"), "{}", refused.err);
+}
