@@ -10,7 +10,7 @@ use super::verdict;
 use super::walk::Shared;
 use crate::preview::{may_take_along, replaced_along};
 
-/// Any other result stays as it is.
+/// Adds the dependents to an answer that demands a replacement. Any other result stays as it is.
 pub(super) async fn complete(
     shared: &Shared,
     ctx: &CallContext,
@@ -37,15 +37,26 @@ pub(super) async fn complete(
         found = asked => found.unwrap_or_else(|error| Err(error.to_string())),
         why = super::call::over(ctx) => Err(why.to_owned()),
     };
-    match found {
-        // As with Terraform's `create_before_destroy`, which holds for all that a resource stands on.
-        Ok(found) if found.create_first => *may_share_name = false,
-        Ok(found) => *along = found.instances,
+    let found = match found {
+        Ok(found) => found,
         Err(why) => {
             return verdict::not_now(format!(
                 "it has to be replaced, and what has to go before it can't be told: {why}"
             ));
         }
+    };
+    match found.create_first {
+        Some(above) if found.must_go_first => {
+            return verdict::refused(format!(
+                "it has to be replaced, and can't be deleted first: {above} stands on it, and is to stay until its own successor \
+                 is there. Give both the same replacement_policy"
+            ));
+        }
+        // As with Terraform's `create_before_destroy`, which holds for all that a resource stands on.
+        Some(_) => *may_share_name = false,
+        None => {}
     }
+    // Also if they don't go first: one of them may be protected.
+    *along = found.instances;
     result
 }

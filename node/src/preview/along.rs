@@ -19,8 +19,10 @@ use crate::{replica::Replica, submit::Stored as _};
 #[derive(Default)]
 pub(crate) struct Along {
     pub(crate) instances: Vec<InstanceId>,
-    /// One of them is to stay until its own successor is there.
-    pub(crate) create_first: bool,
+    /// The first of them that is to stay until its own successor is there.
+    pub(crate) create_first: Option<Text>,
+    /// The object below them goes first whatever its type would choose.
+    pub(crate) must_go_first: bool,
 }
 
 /// Whether an instance that is to be replaced would be deleted from under an object of Terraform's providers.
@@ -28,11 +30,7 @@ pub(crate) fn may_take_along(state: &StateMachine, id: InstanceId, may_share_nam
     let Some(instance) = state.instance(id) else {
         return false;
     };
-    let goes_first = match replacement(state, instance.row.resource) {
-        ReplacementPolicy::ByType => may_share_name,
-        ReplacementPolicy::DeleteFirst => true,
-        ReplacementPolicy::CreateFirst => false,
-    };
+    let goes_first = replacement(state, instance.row.resource).deletes_first(may_share_name);
     let above = state.required_by(instance.row.resource);
     let mut types = above.filter_map(|above| state.glance(above)?.type_name());
     goes_first && types.any(|type_name| is_hosted(type_name))
@@ -70,13 +68,14 @@ pub(crate) fn replaced_along(
         }
     }
     Ok(replica.read(|state| {
-        let mut ids = going
-            .iter()
-            .filter_map(|name| state.resource_named(stack, name));
-        let current = |id| Some(state.resource(id)?.current?.id);
+        let named = |name: &Text| state.resource_named(stack, name);
+        let current = |name| Some(state.resource(named(name)?)?.current?.id);
+        let policy = |name: &Text| named(name).map(|id| replacement(state, id));
+        let stays = |name: &&Text| policy(name) == Some(ReplacementPolicy::CreateFirst);
         Along {
-            instances: ids.clone().filter_map(current).collect(),
-            create_first: ids.any(|id| replacement(state, id) == ReplacementPolicy::CreateFirst),
+            instances: going.iter().filter_map(current).collect(),
+            create_first: going.iter().find(stays).cloned(),
+            must_go_first: policy(resource) == Some(ReplacementPolicy::DeleteFirst),
         }
     }))
 }

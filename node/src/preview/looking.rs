@@ -2,11 +2,42 @@
 
 use std::{sync::Arc, time::Duration};
 
-use anneal_provider::{BootTime, CallContext, default_host_dir};
+use anneal_provider::{BootTime, CallContext, Failure, Provider, default_host_dir};
+use anneal_statemachine::command::Definition;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::{execute::config::Configured, replica::Replica};
+use super::walk::Walk;
+use crate::{
+    execute::{config::Configured, secrets::masked},
+    replica::Replica,
+};
+
+/// Reads under way at a time.
+pub(super) const AT_A_TIME: usize = 32;
+/// How long one object may take to answer.
+const READ_WITHIN: Duration = Duration::from_secs(60);
+
+impl Walk<'_> {
+    /// Makes such a call of the provider of a definition. Its failure is in words, without the provider's secrets.
+    pub(super) async fn ask<T>(
+        &self,
+        resource: &str,
+        definition: &Definition,
+        call: impl AsyncFnOnce(&dyn Provider, &CallContext) -> Result<T, Failure>,
+    ) -> Result<T, String> {
+        let type_name = &*definition.type_name;
+        let provider = self.provider(type_name);
+        let provider = provider.ok_or(format!("this member has no provider of {type_name}"))?;
+        let configured = self.configured(definition);
+        let (_lease, lease) = watch::channel(BootTime::NEVER);
+        let ctx = looking(self.replica(), resource, &configured, READ_WITHIN, lease);
+        match tokio::time::timeout(READ_WITHIN, call(&**provider, &ctx)).await {
+            Ok(answer) => answer.map_err(|failure| masked(failure.message, &configured.secrets)),
+            Err(_) => Err(format!("no answer within {} s", READ_WITHIN.as_secs())),
+        }
+    }
+}
 
 /// The context of such a call. Nothing is made or changed in it, so no instance and no lease stands behind it.
 pub(super) fn looking(

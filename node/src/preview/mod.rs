@@ -9,6 +9,7 @@ mod full;
 mod import;
 mod left;
 mod looking;
+mod refresh;
 mod taken;
 pub(crate) mod values;
 mod walk;

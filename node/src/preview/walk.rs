@@ -8,7 +8,7 @@ use std::{
 };
 
 use anneal_proto::v1;
-use anneal_provider::{Made, Provider, Registry, TypeSchema, Values};
+use anneal_provider::{Made, Provider, Registry, TypeSchema, Values, is_hosted};
 use anneal_statemachine::{
     command::{Definition, DeletionPolicy, Policy, Reference},
     id::{InstanceId, Text},
@@ -21,6 +21,7 @@ use bytes::Bytes;
 use super::{
     change::VALUES_BYTES,
     protected_among,
+    refresh::Refreshed,
     taken::{self, Taken},
     values::{Secret, StackValues},
     weigh::{There, Weighed, evaluate},
@@ -53,6 +54,8 @@ pub(super) struct Walk<'a> {
     parameters: ParameterValues,
     /// Objects that somebody else has managed so far.
     taken: Taken,
+    /// Objects of Terraform's providers, as they are by now.
+    pub(super) refreshed: Refreshed,
     /// Bytes that old and new values may still take.
     pub(super) room: Cell<usize>,
 }
@@ -66,10 +69,11 @@ impl<'a> Walk<'a> {
         prepared: Prepared,
     ) -> Result<Self, Refused> {
         let difference = prepared.difference;
-        let mut stored = Self::of_stored(&compiler.registry, replica, prepared.base)?;
-        if let Some(changed) = &difference.parameters {
-            stored.parameters = read_parameters(&changed.bytes)?;
-        }
+        let (registry, base) = (&compiler.registry, prepared.base);
+        let stored = match &difference.parameters {
+            Some(changed) => Self::with(registry, replica, base, read_parameters(&changed.bytes)?),
+            None => Self::of_stored(registry, replica, base)?,
+        };
         let order = difference.set.iter().map(|set| set.name.clone()).collect();
         let names_before = difference.set.iter().filter_map(|set| {
             let before = set.definition.as_ref()?.policy.moved_from.clone()?;
@@ -87,6 +91,7 @@ impl<'a> Walk<'a> {
             ..stored
         };
         walk.taken = walk.read_known(known);
+        walk.refresh_all(&walk.order);
         Ok(walk)
     }
 
@@ -103,7 +108,16 @@ impl<'a> Walk<'a> {
             Some(digest) => read_parameters(&replica.blob(digest)?)?,
             None => ParameterValues::new(),
         };
-        Ok(Self {
+        Ok(Self::with(registry, replica, base, parameters))
+    }
+
+    fn with(
+        registry: &'a Registry,
+        replica: &'a Replica,
+        base: Option<StackNow>,
+        parameters: ParameterValues,
+    ) -> Self {
+        Self {
             registry,
             replica,
             base,
@@ -115,8 +129,9 @@ impl<'a> Walk<'a> {
             times: HashMap::new(),
             parameters,
             taken: Taken::new(),
+            refreshed: Refreshed::default(),
             room: Cell::new(VALUES_BYTES),
-        })
+        }
     }
 
     /// What would become of a resource, if it has been weighed.
@@ -137,8 +152,11 @@ impl<'a> Walk<'a> {
             true => Weighed::plain("replace"),
             false => self.weigh(name, &definition, &self.there(name), &lookup)?,
         };
-        // What is created may be the successor of one that has gone already.
-        if is_replaced || matches!(weighed.action, "create" | "take_back") {
+        if !is_hosted(&definition.type_name) {
+            // Its provider does not tell which values will change, and nothing is deleted on a guess.
+            weighed.attributes = None;
+        } else if is_replaced || matches!(weighed.action, "create" | "take_back") {
+            // A created object may be the successor of one that has gone already.
             let after = evaluate(&definition.body, &lookup)?;
             self.plan_successor(&definition, &after, &mut weighed);
             self.note_secrets(&definition, &after, &mut weighed);
@@ -373,7 +391,7 @@ impl<'a> Walk<'a> {
         self.names_before.get(name).map_or(name, |before| before)
     }
 
-    fn there(&self, name: &str) -> There {
+    pub(super) fn there(&self, name: &str) -> There {
         let name = self.stored_name(name);
         let Some(now) = &self.base else {
             return There::default();

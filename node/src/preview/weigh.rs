@@ -151,14 +151,24 @@ impl Walk<'_> {
                 ..self.replacing(definition)
             });
         }
-        let private = self.private(*instance)?;
-        let prior = Prior {
-            properties: Some(&before),
-            attributes: None,
-            physical_id: row.physical_id.as_deref(),
-            private: &private,
+        let planned = match self.refresh(name, definition, (*instance, row))? {
+            Ok(Some(private)) => {
+                let prior = Prior {
+                    properties: Some(&before),
+                    attributes: None,
+                    physical_id: row.physical_id.as_deref(),
+                    private: &private,
+                };
+                self.plan(definition, Some(prior), &after)
+            }
+            Ok(None) => {
+                return Ok(Weighed {
+                    because: "it has vanished".to_owned(),
+                    ..self.weigh_new(definition, false, lookup)?
+                });
+            }
+            Err(why) => Err(why),
         };
-        let planned = self.plan(definition, Some(prior), &after);
         let mut weighed = Weighed {
             unknown: !after.unknown.is_empty(),
             attributes: Some(Values::new()),
@@ -195,7 +205,7 @@ impl Walk<'_> {
     }
 
     /// The provider's plan, or why it has none to give.
-    fn plan(
+    pub(super) fn plan(
         &self,
         definition: &Definition,
         prior: Option<Prior<'_>>,
@@ -224,8 +234,8 @@ impl Walk<'_> {
         }
     }
 
-    /// What is known already of the attributes of a successor. Terraform's providers plan it as a create, so that what refers to a name
-    /// that stays is not replaced.
+    /// Notes the attributes of a successor that are known already. Terraform's providers plan it as a create, so that what refers to a
+    /// name that stays is not replaced.
     pub(super) fn plan_successor(
         &self,
         definition: &Definition,

@@ -14,16 +14,17 @@ use crate::wire::{ImportResourceStateRequest, ResourceIdentityData};
 impl Resource<'_> {
     /// An object that somebody else has managed, by what they knew of it.
     pub(crate) async fn take_over(&self, kept: &Kept) -> Result<There, Failure> {
-        let there = self.same_object(kept).await?;
+        let there = self.same_object(self.there(kept).await?).await?;
         there.map_err(|why| self.refused(&why))
     }
 
     /// Whether what is found where this provider leads can't be a namesake: it has something unique, or is the same in everything.
     pub(crate) async fn surely_has(&self, kept: &Kept) -> Result<bool, Failure> {
-        let Ok(found) = self.same_object(kept).await? else {
+        let there = self.there(kept).await?;
+        let known = there.state.clone();
+        let Ok(found) = self.same_object(there).await? else {
             return Ok(false);
         };
-        let known = self.there(kept).await?.state;
         let is_said = |name| matches!(known.get(name), Some(Value::String(it)) if !it.is_empty());
         let mut changes = differences(&self.schema.block, &known, &found.state).into_iter();
         // The first read after a create fills in much that was null.
@@ -31,8 +32,7 @@ impl Resource<'_> {
     }
 
     /// The very object that was kept, where this provider leads; or why that is not there.
-    async fn same_object(&self, kept: &Kept) -> Result<Result<There, String>, Failure> {
-        let known = self.there(kept).await?;
+    async fn same_object(&self, known: There) -> Result<Result<There, String>, Failure> {
         let before = known.state.to_json();
         let Some(there) = self.look(known).await? else {
             return Ok(Err("it is not there any more".to_owned()));

@@ -100,6 +100,62 @@ fn what_is_created_first_keeps_all_that_it_stands_on_until_then() {
 }
 
 #[test]
+fn what_is_protected_stops_a_replacement_also_where_successors_come_first() {
+    let stage = Stage::new(1, &[]);
+    begin(&stage, "protect: true, replacement_policy: create_first,");
+    assert_ne!(stage.anneal().run(&["up", "stack.yaml"]).code, 0);
+    stage.is_explained(&["stack", "explain", "stack"], &["and with it box"]);
+    assert_eq!((stage.made().len(), stage.deleted().len()), (5, 0));
+}
+
+#[test]
+fn nothing_is_deleted_first_from_under_what_is_created_first() {
+    let stage = Stage::new(1, &[]);
+    begin(&stage, "replacement_policy: create_first,");
+    edit(&stage, "net: {", "net: { replacement_policy: delete_first,");
+    assert_ne!(stage.anneal().run(&["up", "stack.yaml"]).code, 0);
+    let told = ["box stands on it", "replacement_policy"];
+    stage.is_explained(&["stack", "explain", "stack"], &told);
+    assert_eq!((stage.made().len(), stage.deleted().len()), (5, 0));
+}
+
+#[test]
+fn a_value_that_a_built_in_successor_gives_again_replaces_nothing() {
+    let stage = Stage::new(1, &[]);
+    for generation in ["one", "two"] {
+        let things = format!(
+            "  site: {{ type: OS::Heat::TestResource, replacement_policy: delete_first, properties: {{ value: here, update_replace_value: {generation} }} }}
+  data: {{ type: rehearsal_thing, properties: {{ name: data, place: {{ get_attr: [site, output] }} }} }}
+"
+        );
+        stage.declare("stack", &things);
+        stage.anneal().ok(&["up", "stack.yaml"]);
+    }
+    assert_eq!((stage.made().len(), stage.deleted().len()), (1, 0));
+}
+
+#[test]
+fn a_plan_is_refused_after_drift_that_nobody_has_seen_and_that_would_replace() {
+    let stage = Stage::new(1, &[]);
+    let [_, _, net] = begin(&stage, "");
+    declare(&stage, "here", "");
+    edit(&stage, "name: net,", "name: net, value: 2,");
+    let preview = || {
+        let shown = stage.anneal().json(&["up", "stack.yaml", "--preview"]);
+        shown.expect("a preview")
+    };
+    let shown = preview();
+    let plan = shown["plan_id"].as_str().expect("a plan");
+    stage.delete_by_hand(&net);
+
+    let refused = stage.anneal().run(&["up", "stack.yaml", "--plan", plan]);
+    assert!(refused.err.contains("stale"), "{}", refused.err);
+    assert_eq!(stage.made().len(), 5);
+    let shown = preview().to_string();
+    assert!(shown.contains("it has vanished"), "{shown}");
+}
+
+#[test]
 fn naming_the_region_that_an_object_is_in_replaces_nothing() {
     let stage = Stage::new(1, &[]);
     begin(&stage, "");
@@ -120,8 +176,11 @@ fn a_preview_says_why_a_provider_has_no_plan() {
 }
 
 fn configure(stage: &Stage, more: &str) {
+    edit(stage, "config: {", &format!("config: {{ {more},"));
+}
+
+fn edit(stage: &Stage, old: &str, new: &str) {
     let file = stage.cluster.dir().join("stack.yaml");
     let template = fs::read_to_string(&file).expect("a template");
-    let template = template.replace("config: {", &format!("config: {{ {more},"));
-    fs::write(file, template).expect("a template");
+    fs::write(file, template.replace(old, new)).expect("a template");
 }

@@ -152,6 +152,16 @@ impl Stage {
         })
     }
 
+    /// Deletes a thing behind Anneal's back.
+    pub(crate) fn delete_by_hand(&self, id: &str) {
+        anneal_provider::choose_tls();
+        let call = reqwest::Client::new().post(format!("{}/control/remove", self.url));
+        let call = call.body(serde_json::json!({ "id": id }).to_string());
+        let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+        let answer = runtime.block_on(async { call.send().await?.error_for_status() });
+        answer.expect("the cloud deletes it");
+    }
+
     /// Things that were made in the cloud.
     pub(crate) fn made(&self) -> Vec<String> {
         self.done(|did| match did {

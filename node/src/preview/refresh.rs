@@ -1,0 +1,98 @@
+//! Reads the objects of Terraform's providers that a change touches. Such a provider plans from the state that it is given, and an engine
+//! reads before it acts: a plan from the stored state would miss drift that nobody has seen yet, and with it a replacement.
+
+use std::{cell::RefCell, collections::HashMap};
+
+use anneal_provider::{Observed, Prior, ReadRequest, is_hosted};
+use anneal_statemachine::{
+    command::Definition,
+    id::{InstanceId, Text},
+    row::InstanceRow,
+};
+use bytes::Bytes;
+use futures_util::{StreamExt as _, stream};
+use tokio::runtime::Handle;
+
+use super::{looking::AT_A_TIME, walk::Walk};
+use crate::submit::Refused;
+
+/// The provider's own bytes of an object as it is now, or why it can't be read. `None`: it has vanished.
+type Read = Result<Option<Bytes>, String>;
+
+/// Each object is read once, however often its resource is weighed.
+pub(super) type Refreshed = RefCell<HashMap<InstanceId, Read>>;
+
+impl Walk<'_> {
+    /// Reads ahead, many at a time, the objects of those resources whose definitions change. Blocks.
+    pub(super) fn refresh_all(&self, names: &[Text]) {
+        let reads = names.iter().filter_map(|name| {
+            let definition = self.declared(name).filter(|it| is_read(it))?;
+            let (id, row, type_name) = self.there(name).current?;
+            let changes = row.definition != definition.digest && type_name == definition.type_name;
+            // Whoever weighs it is told why rows can't be read.
+            let private = self.private(id).ok().filter(|_| changes)?;
+            Some(async move { (id, self.read(name, definition, &row, private).await) })
+        });
+        let reads = stream::iter(reads).buffer_unordered(AT_A_TIME);
+        let read = Handle::current().block_on(reads.collect());
+        self.refreshed.replace(read);
+    }
+
+    /// The bytes that the provider of an instance is to plan from. Blocks.
+    ///
+    /// # Errors
+    /// If rows can't be read.
+    pub(super) fn refresh(
+        &self,
+        name: &Text,
+        definition: &Definition,
+        (id, row): (InstanceId, &InstanceRow),
+    ) -> Result<Read, Refused> {
+        if let Some(read) = self.refreshed.borrow().get(&id) {
+            return Ok(read.clone());
+        }
+        let private = self.private(id)?;
+        if !is_read(definition) {
+            return Ok(Ok(Some(private)));
+        }
+        let read = Handle::current().block_on(self.read(name, definition, row, private));
+        self.refreshed.borrow_mut().insert(id, read.clone());
+        Ok(read)
+    }
+
+    async fn read(
+        &self,
+        name: &Text,
+        definition: &Definition,
+        row: &InstanceRow,
+        private: Bytes,
+    ) -> Read {
+        // Nothing is known of it by which it could be found, and the plan says so.
+        if private.is_empty() {
+            return Ok(Some(private));
+        }
+        let request = ReadRequest {
+            type_name: &definition.type_name,
+            prior: Prior {
+                properties: None,
+                attributes: None,
+                physical_id: row.physical_id.as_deref(),
+                private: &private,
+            },
+            aim: None,
+        };
+        let read = self.ask(name, definition, async |it, ctx| {
+            it.read(ctx, request).await
+        });
+        Ok(match read.await? {
+            Observed::Present(found) => Some(found.made.private),
+            Observed::Absent { .. } => None,
+        })
+    }
+}
+
+/// A data source has no object, and that of somebody else is never changed.
+fn is_read(definition: &Definition) -> bool {
+    let traits = definition.traits;
+    is_hosted(&definition.type_name) && !traits.derived_id && !traits.is_reference()
+}
