@@ -53,6 +53,11 @@ impl Folds {
         }
     }
 
+    /// Whether each resource is a node, in the order in which they are taken.
+    pub(super) fn is_plain(&self) -> bool {
+        self.is_plain
+    }
+
     pub(super) fn take(&mut self, id: ResourceId, name: &str, type_name: &Text) {
         let at = match self.is_plain {
             true => self.graph.add(name, type_name, false),

@@ -1,7 +1,10 @@
 //! The nodes and edges of a stack's picture, which are costly to find and seldom change; and the phases in them, which are cheap to
 //! count and change all the time.
 
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 
 use anneal_proto::v1;
 use anneal_statemachine::{
@@ -123,50 +126,74 @@ impl Shape {
     }
 }
 
+/// Each pass goes through memory in its order, and copies no name: with a million resources, misses of the processor's cache are most
+/// of the time.
 fn fold(replica: &Replica, stack: StackId) -> Graph {
-    let mut resources: Vec<(ResourceId, Text)> = Vec::new();
-    let mut definitions: Vec<(Digest, usize)> = Vec::new();
-    let mut after: Option<Text> = None;
-    loop {
-        after = replica.read(|state| {
-            let mut last = None;
-            for id in state.resources_after(stack, after.as_ref()).take(AT_ONCE) {
-                let Some(resource) = state.glance(id) else {
-                    continue;
-                };
-                last = Some(resource.name);
-                if let Some(definition) = resource.phase.and(resource.definition()) {
-                    definitions.push((definition, resources.len()));
-                    resources.push((id, resource.name.clone()));
+    let mut ids = ids_by_name(replica, stack);
+    let mut folds = Folds::new(ids.len());
+    if !folds.is_plain() {
+        ids.sort_unstable();
+    }
+    let (type_names, types) = types(replica, &ids);
+    for (ids, types) in ids.chunks(AT_ONCE).zip(types.chunks(AT_ONCE)) {
+        replica.read(|state| {
+            for (id, at) in ids.iter().zip(types) {
+                if let (Some(resource), Some(at)) = (state.glance(*id), at) {
+                    folds.take(*id, resource.name, &type_names[*at as usize]);
                 }
             }
-            last.cloned()
         });
-        if after.is_none() {
-            break;
-        }
-    }
-    let mut folds = Folds::new(resources.len());
-    for ((id, name), type_name) in resources.into_iter().zip(types(replica, definitions)) {
-        if let Some(type_name) = type_name {
-            folds.take(id, &name, &type_name);
-        }
     }
     folds.fold()
 }
 
-/// The type of each definition, at the position that stands beside it. Searched for in the order of digests, each is near the one before
-/// in memory, which spares most misses of the processor's cache.
-fn types(replica: &Replica, mut definitions: Vec<(Digest, usize)>) -> Vec<Option<Text>> {
-    let mut types = vec![None; definitions.len()];
-    definitions
-        .sort_unstable_by_key(|(Digest([one, two, ..]), _)| u16::from_be_bytes([*one, *two]));
+fn ids_by_name(replica: &Replica, stack: StackId) -> Vec<ResourceId> {
+    let mut ids = Vec::new();
+    let mut after: Option<Text> = None;
+    loop {
+        after = replica.read(|state| {
+            let before = ids.len();
+            ids.extend(state.resources_after(stack, after.as_ref()).take(AT_ONCE));
+            let last = state.glance(*ids[before..].last()?)?;
+            Some(last.name.clone())
+        });
+        if after.is_none() {
+            return ids;
+        }
+    }
+}
+
+/// The names of types, and for each resource the position of its own among them. `None`: it is not shown.
+fn types(replica: &Replica, ids: &[ResourceId]) -> (Vec<Text>, Vec<Option<u32>>) {
+    let mut definitions: Vec<(Digest, usize)> = Vec::with_capacity(ids.len());
+    for (some, first) in ids.chunks(AT_ONCE).zip((0..).step_by(AT_ONCE)) {
+        replica.read(|state| {
+            let definition = |(id, at): (&ResourceId, usize)| {
+                let resource = state.glance(*id)?;
+                Some((resource.phase.and(resource.definition())?, at))
+            };
+            definitions.extend(some.iter().zip(first..).filter_map(definition));
+        });
+    }
+    definitions.sort_unstable_by_key(|(digest, _)| {
+        digest.0.first_chunk().copied().map(u64::from_be_bytes)
+    });
+    let (mut names, mut types) = (Vec::new(), vec![None; ids.len()]);
+    let mut known: BTreeMap<Text, u32> = BTreeMap::new();
     for some in definitions.chunks(AT_ONCE) {
         replica.read(|state| {
-            for (digest, at) in some {
-                types[*at] = state.definition(*digest).map(|(name, _)| name.clone());
+            let found = state.type_names(some.iter().map(|(digest, _)| *digest));
+            for ((_, at), name) in some.iter().zip(found) {
+                types[*at] = name.map(|name| match known.get(name) {
+                    Some(position) => *position,
+                    None => {
+                        let position = u32::try_from(names.len()).unwrap_or(u32::MAX);
+                        names.push(name.clone());
+                        *known.entry(name.clone()).or_insert(position)
+                    }
+                });
             }
         });
     }
-    types
+    (names, types)
 }

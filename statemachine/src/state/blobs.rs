@@ -4,7 +4,11 @@
 use crate::command::Reference;
 use crate::digest::Digest;
 use crate::id::Text;
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// So many steps from one definition to the next cost about as much as a search among a million.
+const STEPS: usize = 16;
 
 /// What memory keeps of a definition; its body is a row only.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -34,6 +38,28 @@ impl Catalogue {
     /// The same, if known.
     pub(crate) fn find(&self, digest: Digest) -> Option<&Known> {
         self.definitions.get(&digest)
+    }
+
+    /// The same for many. Each is looked for a few steps after the one before, and only then among all.
+    pub(crate) fn find_each(
+        &self,
+        digests: impl Iterator<Item = Digest>,
+    ) -> impl Iterator<Item = Option<&Known>> {
+        let mut onward = self.definitions.range(..);
+        let mut here = onward.next();
+        digests.map(move |digest| {
+            for _ in 0..STEPS {
+                match here.map(|(at, known)| (at.cmp(&digest), known)) {
+                    Some((Ordering::Equal, known)) => return Some(known),
+                    Some((Ordering::Less, _)) => here = onward.next(),
+                    Some((Ordering::Greater, _)) | None => break,
+                }
+            }
+            onward = self.definitions.range(digest..);
+            here = onward.next();
+            here.filter(|(at, _)| **at == digest)
+                .map(|(_, known)| known)
+        })
     }
 
     /// One more refers to a definition, which is made known. True: nothing referred to it before.
@@ -146,5 +172,31 @@ impl Catalogue {
             self.blobs.remove(&digest);
         }
         unused
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn many_are_found_as_each_one_is(
+            known in prop::collection::vec(any::<u8>(), 0..200),
+            mut asked in prop::collection::vec(any::<u8>(), 0..60),
+            is_sorted: bool,
+        ) {
+            let digest = |number: &u8| Digest([*number; 32]);
+            let mut catalogue = Catalogue::default();
+            for number in &known {
+                catalogue.add_definition(digest(number), &number.to_string().into(), &[]);
+            }
+            if is_sorted {
+                asked.sort_unstable();
+            }
+            let each = asked.iter().map(|number| catalogue.find(digest(number)));
+            prop_assert!(catalogue.find_each(asked.iter().map(digest)).eq(each));
+        }
     }
 }

@@ -51,6 +51,15 @@ impl StateMachine {
         })
     }
 
+    /// The type of each of these definitions; `None`: it is not known. Digests in ascending order spare a search for each.
+    pub fn type_names(
+        &self,
+        digests: impl Iterator<Item = Digest>,
+    ) -> impl Iterator<Item = Option<&Text>> {
+        let known = self.state.catalogue.find_each(digests);
+        known.map(|known| Some(&known?.type_name))
+    }
+
     /// Whether a stack is still taking in a change: until then, its graph may change without a new revision.
     pub fn takes_in(&self, id: StackId) -> bool {
         self.state.stacks.get(&id).is_some_and(|it| it.takes_in())
