@@ -135,6 +135,31 @@ fn a_member_that_was_removed_ends_and_says_so_also_when_it_is_started_again() {
 }
 
 #[test]
+fn a_member_that_was_removed_while_it_was_away_gets_no_engine_again() {
+    let mut cluster = Cluster::start(3, &[]);
+    let gone = (cluster.leader() + 1) % 3;
+    let id = id_of(&cluster, gone);
+    cluster.members[gone].kill();
+    cluster.anneal().ok(&["cluster", "remove", &id]);
+    let has_engine = |cluster: &Cluster| {
+        let engines = cluster.anneal().json(&["engine", "list"]);
+        let engines = engines.expect("engines");
+        let mut engines = engines.as_array().into_iter().flatten();
+        engines.any(|it| it["member_id"].as_u64() == id.parse().ok() && it["lease"] != "expired")
+    };
+    eventually("its lease ends", PATIENCE, || match has_engine(&cluster) {
+        true => Err("it has one".to_owned()),
+        false => Ok(()),
+    });
+    cluster.members[gone].restart();
+    eventually("a removed member ends", PATIENCE, || {
+        assert!(!has_engine(&cluster));
+        let member = &mut cluster.members[gone];
+        member.has_ended().then_some(()).ok_or_else(|| member.log())
+    });
+}
+
+#[test]
 fn a_removal_that_would_lose_the_quorum_is_refused() {
     let mut cluster = Cluster::start(3, &[]);
     let leader = cluster.leader();

@@ -14,6 +14,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::reach::{CurrentHub, not_leading, register};
 use crate::network::{MESSAGE_BYTES, level_said};
 use crate::replica::Replica;
+use crate::worker::keeper_of;
 
 /// The leader's door for engines; on a member that does not lead, every call is refused.
 pub struct EngineService {
@@ -39,7 +40,15 @@ impl Engines for EngineService {
         self.replica.addressee().check(request.metadata())?;
         // Its replica gets no entries, so it would never see what it is assigned.
         self.replica.level().admit(level_said(request.metadata()))?;
-        let engine = register(&self.replica, request.into_inner()).await?;
+        let request = request.into_inner();
+        // Nor does that of a member that was removed, whose host would seem alive and could not be forgotten.
+        let membership = self.replica.membership();
+        let ids = [request.member_id, keeper_of(request.member_id)];
+        if request.member_id != 0 && ids.iter().all(|id| membership.get_node(id).is_none()) {
+            let why = format!("engine {} is not of a member", request.member_id);
+            return Err(Status::failed_precondition(why));
+        }
+        let engine = register(&self.replica, request).await?;
         Ok(Response::new(RegisterReply {
             incarnation: engine.incarnation,
         }))
