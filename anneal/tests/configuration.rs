@@ -3,8 +3,9 @@
 mod program;
 
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use program::{Member, anneal_in, command};
 use tempfile::TempDir;
@@ -115,6 +116,18 @@ fn certificates_and_the_key_are_read_by_the_check() {
             "error: --encryption-key-file gone: No such file or directory (os error 2)\n",
         ),
         (
+            "data-dir = 'anneal.toml'\n",
+            "error: --data-dir anneal.toml: anneal.toml is not a directory\n",
+        ),
+        (
+            "data-dir = 'd'\nbackup-dir = 'anneal.toml/b'\n",
+            "error: --backup-dir anneal.toml/b: anneal.toml is not a directory\n",
+        ),
+        (
+            "data-dir = 'd'\nbackup-keep = 5\n",
+            "error: the following required arguments were not provided: --backup-dir <DIR>\n",
+        ),
+        (
             "data-dir = 'd'\nengine-lease = '1s'\n",
             "error: --engine-lease must be longer than --engine-heartbeat\n",
         ),
@@ -136,6 +149,39 @@ fn the_example_changes_nothing_until_something_is_uncommented() {
     let of = shown(directory.path(), &[]);
     assert_eq!(of("capacity"), ("\"64\"".into(), "default".into()));
     assert_eq!(of("data-dir").0, "\"d\"");
+}
+
+#[test]
+fn backups_are_scheduled_by_the_file_and_by_variables() {
+    let directory = directory_with("data-dir = 'd'\nbackup-dir = 'b'\nbackup-every = '2h'\n");
+    let of = shown(directory.path(), &[("ANNEAL_BACKUP_KEEP", "3")]);
+    assert_eq!(of("backup-every").0, "\"2h\"");
+    assert_eq!(of("backup-keep").0, "\"3\"");
+}
+
+#[test]
+fn a_log_for_programs_has_nothing_but_json_whatever_is_filtered() {
+    let directory = directory_with("");
+    let serve = |data_dir: &str| {
+        let mut serve = command();
+        serve.args(["serve", "--listen", "127.0.0.1:0", "--data-dir", data_dir]);
+        serve.envs([("ANNEAL_LOG_FORMAT", "json"), ("ANNEAL_LOG", "off")]);
+        serve.stdout(Stdio::piped()).stderr(Stdio::piped());
+        let started = serve.current_dir(directory.path()).spawn();
+        let mut member = started.expect("the binary starts");
+        let mut first = String::new();
+        let read = BufReader::new(member.stderr.take().expect("a pipe")).read_line(&mut first);
+        // It may have ended by itself.
+        let _ = member.kill();
+        assert_eq!(member.wait_with_output().expect("it ends").stdout, b"");
+        read.expect("a line");
+        serde_json::from_str::<serde_json::Value>(&first).expect(&first)
+    };
+    let serves = serve("d");
+    assert!(serves["message"].to_string().contains("anneal serves on"));
+    let refused = serve("anneal.toml");
+    assert_eq!(refused["level"], "ERROR");
+    assert!(refused["message"].to_string().contains("anneal.toml"));
 }
 
 #[test]

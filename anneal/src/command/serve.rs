@@ -4,7 +4,7 @@
 
 use std::io::Write;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 #[cfg(feature = "openstack")]
 use std::sync::Arc;
 use std::time::Duration;
@@ -217,12 +217,12 @@ impl Serve {
             // It may wait long until somebody lets it in.
             () = interrupts.next() => return Ok(()),
         };
-        // Whoever started us may not be reading; that is no reason not to serve.
-        let _ = writeln!(
-            std::io::stdout(),
-            "anneal serves on {}, data in {data_dir}",
-            member.address()
-        );
+        let serves = format!("anneal serves on {}, data in {data_dir}", member.address());
+        match log::is_for_programs() {
+            true => output::note(&serves),
+            // Whoever started us may not be reading; that is no reason not to serve.
+            false => drop(writeln!(std::io::stdout(), "{serves}")),
+        }
         tokio::select! {
             () = interrupts.next() => {}
             never = memory::tell() => match never {},
@@ -249,6 +249,10 @@ impl Serve {
     /// Whether a member could start with this, as far as that is known before it does.
     pub(crate) async fn check(self, call: &Call) -> Outcome {
         let config = self.config(call)?;
+        may_be_directory("data-dir", &config.data_dir)?;
+        if let Some(backups) = &config.backups {
+            may_be_directory("backup-dir", &backups.directory)?;
+        }
         anneal_node::member::check(&config).await.map_err(failure)
     }
 
@@ -324,6 +328,18 @@ pub(super) fn tls_files(call: &Call) -> Outcome<Option<TlsFiles>> {
         _ => Err(Failure::Usage(
             "a member needs all three of --tls-ca, --tls-cert and --tls-key".into(),
         )),
+    }
+}
+
+/// Refuses a path at which no directory is or can be made, since a file is in its way.
+fn may_be_directory(key: &str, path: &Path) -> Outcome {
+    match path.ancestors().find(|part| part.exists()) {
+        Some(file) if !file.is_dir() => Err(Failure::refused(format!(
+            "--{key} {}: {} is not a directory",
+            path.display(),
+            file.display()
+        ))),
+        _ => Ok(()),
     }
 }
 

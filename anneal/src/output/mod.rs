@@ -23,6 +23,7 @@ use anneal_client::v1;
 use serde::Serialize;
 
 use crate::exit::{Failure, Outcome};
+use crate::log;
 
 /// Standard output, buffered; every write can fail, and a closed pipe is not a crash.
 pub(crate) struct Out(BufWriter<io::Stdout>);
@@ -141,7 +142,10 @@ impl JsonArray {
 
 /// Tells a failure on standard error; if even that is closed there is nobody left to tell.
 pub(crate) fn complain(failure: &Failure) {
-    note(&failure.to_string());
+    match log::is_for_programs() {
+        true => tracing::error!(target: log::SAID, "{failure}"),
+        false => note(&failure.to_string()),
+    }
 }
 
 /// Says why outputs are null: a script may take that for their value.
@@ -155,7 +159,10 @@ fn note_missing(outputs: &[v1::Output]) {
 
 /// A line on standard error that belongs to no answer.
 pub(crate) fn note(text: &str) {
-    let _ = writeln!(io::stderr(), "{}", text::printable(text));
+    match log::is_for_programs() {
+        true => tracing::info!(target: log::SAID, "{text}"),
+        false => drop(writeln!(io::stderr(), "{}", text::printable(text))),
+    }
 }
 
 /// Whether a person watches standard output.

@@ -292,12 +292,17 @@ pub(crate) const MEMBERS: &[&str] = &["id", "address", "role", "last log", "appl
 
 /// One row of it.
 pub(crate) fn member_row(member: &v1::Member) -> Vec<String> {
+    // Before a recovery people compare these: one that could not be asked must not seem to have nothing.
+    let index = |index: u64| match (index, member.reachable) {
+        (0, false) => "-".to_owned(),
+        _ => index.to_string(),
+    };
     vec![
         member.id.to_string(),
         member.address.clone(),
         member.role.clone(),
-        member.last_log_index.to_string(),
-        member.applied_index.to_string(),
+        index(member.last_log_index),
+        index(member.applied_index),
         if member.reachable { "yes" } else { "no" }.into(),
     ]
 }

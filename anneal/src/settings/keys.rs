@@ -30,10 +30,15 @@ pub(super) enum Kind {
     List,
 }
 
+/// The same flag, neither required nor requiring another: each may be set in another place, and all are checked together at the end.
+pub(super) fn optional(argument: Arg) -> Arg {
+    argument.required(false).requires(Resettable::Reset)
+}
+
 impl Keys {
     pub(super) fn known() -> Self {
         let command = Tls::augment_args(Serve::augment_args(Command::new(COMMAND)));
-        let mut command = command.mut_args(|argument| argument.required(false));
+        let mut command = command.mut_args(optional);
         command.build();
         Self(command)
     }

@@ -47,9 +47,7 @@ pub(crate) fn completed(arguments: Vec<OsString>) -> Result<Vec<OsString>, Probl
     }
     let keys = Keys::known();
     let (plain, off) = keys.without_values_of_switches(&arguments);
-    let lenient = Cli::command().mut_subcommand(COMMAND, |serve| {
-        serve.mut_args(|argument| argument.required(false))
-    });
+    let lenient = Cli::command().mut_subcommand(COMMAND, |serve| serve.mut_args(keys::optional));
     // What is wrong with them is said when they are parsed for good, and so is the help that is asked for.
     let Ok(parsed) = lenient.try_get_matches_from(&plain) else {
         return Ok(plain);
@@ -98,6 +96,17 @@ mod tests {
         assert_eq!(
             completed_by(file, &["--join", "c:1", "--insecure=false"]),
             ["--join", "c:1", "--capacity=3"]
+        );
+    }
+
+    #[test]
+    fn a_flag_may_require_what_the_file_says() {
+        assert_eq!(
+            completed_by(
+                "backup-dir = 'b'\nbackup-every = '2h'",
+                &["--backup-keep=5"]
+            ),
+            ["--backup-keep=5", "--backup-dir=b", "--backup-every=2h"]
         );
     }
 
