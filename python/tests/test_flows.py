@@ -385,6 +385,26 @@ class Flows(unittest.TestCase):
         until("removed box 1")
         assert things() == []
 
+    def test_the_flow_of_another_program_is_neither_changed_nor_undone(self) -> None:
+        path = program(
+            "first",
+            """
+            @anneal.step(undo=lambda: (here / "made").unlink())
+            def make(): (here / "made").touch()
+            flow = anneal.flow("shared", start=False)
+            if len(sys.argv) > 1: sys.exit(flow.undo())
+            with flow: make()
+            flow.start().wait()
+            """,
+        )
+        shared = {"ANNEAL_ENDPOINTS": anneal.connect().endpoints[0]}
+        assert run(path, **shared).returncode == 0
+        other = path.with_name("second.py")
+        other.write_text(path.read_text())
+        for refused in (run(other, **shared), run(other, "undo", **shared)):
+            assert f"is that of {path}" in refused.stderr, refused.stderr
+        assert path.with_name("made").exists()
+
     def test_values_arrive_as_they_are(self) -> None:
         odd = [
             {"get_attr": ["x", "y"]},

@@ -264,14 +264,18 @@ class Flow:
         except ClusterError as error:
             if "exists" not in str(error):
                 raise self._explained(error) from None
-        owner = self._recall()
-        if owner is not None and owner != f"{_OURS}{_program()}" and not self._takes_over:
-            whose = owner.removeprefix(_OURS) if owner.startswith(_OURS) else "a template"
-            raise AnnealError(f"the flow {self.name} is that of {whose}: give this one another name, or say take_over=True")
+        self._claim()
         try:
             return self._ask_for(_UP)
         except ClusterError as error:
             raise self._explained(error) from None
+
+    def _claim(self) -> None:
+        """Refuse to change or undo the stack of a template or of another program, which only has the same name."""
+        owner = self._recall()
+        if owner is not None and owner != f"{_OURS}{_program()}" and not self._takes_over:
+            whose = owner.removeprefix(_OURS) if owner.startswith(_OURS) else "a template"
+            raise AnnealError(f"the flow {self.name} is that of {whose}: give this one another name, or say take_over=True")
 
     def _ask_for(self, verb: int) -> Any:
         header, texts = self._submission(verb)
@@ -357,6 +361,7 @@ class Flow:
     def undo(self, timeout: float | None = None) -> None:
         """Take all of it back, in reverse order, and wait for that."""
         cluster = self._known()
+        self._claim()
         if self._works:
             self._worker()
         request = api.DeleteRequest(request_id=_request_id(), namespace=cluster.namespace, name=self.name, by=_author())
