@@ -156,3 +156,20 @@ def find_nothing() -> None:
 @anneal.step(read=lambda: True)
 def find_anyway() -> None:
     raise anneal.Fail("it is somebody else's")
+
+
+def leave(club: str, member: str, *, force: bool = False) -> None:
+    if (WORLD / "locked").exists():
+        raise anneal.Fail("it is locked")
+    note(f"{member} left {club}, force={force}")
+
+
+@anneal.step(undo=leave)
+def join(club: str, member: str) -> str:
+    note(f"{member} joined {club}")
+    return member
+
+
+@anneal.step
+def found(size: int, club: str) -> str:
+    return club if size else ""

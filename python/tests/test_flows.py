@@ -258,6 +258,41 @@ class Flows(unittest.TestCase):
             assert flow.preview() == []
             (cloud.WORLD / "journal").unlink()
 
+    def test_a_call_that_returns_before_it_was_undone_is_the_same_one(self) -> None:
+        def members(*names: str) -> anneal.Flow:
+            with anneal.flow("members", on_failure="go_on") as flow:
+                for name in names:
+                    cloud.join("club", name)
+            return flow
+
+        members("ann").wait(PATIENCE)
+        (cloud.WORLD / "locked").touch()
+        with self.assertRaises(anneal.AnnealError):
+            members("bob", "cy").wait(PATIENCE)
+        (cloud.WORLD / "locked").unlink()
+        flow = members("bob", "cy", "ann")
+        flow.wait(PATIENCE)
+        assert [said for said in journal() if "ann" in said][-1] == "ann joined club", journal()
+        assert "join(club)" in flow.template["resources"], flow.template
+
+    def test_a_new_call_does_not_take_the_name_of_one_further_down(self) -> None:
+        for size, is_bob_there in ((1, False), (2, False), (1, True)):
+            with anneal.flow("clubs") as flow:
+                if is_bob_there:
+                    cloud.join(cloud.found.named("other")(1, "club"), "bob")
+                cloud.join(cloud.found.named("first")(2 if is_bob_there else size, "club"), "ann")
+            flow.wait(PATIENCE)
+            if not is_bob_there:
+                (cloud.WORLD / "journal").unlink()
+        assert journal() == ["bob joined club"], journal()
+        flow.undo(PATIENCE)
+        assert "ann left club, force=False" in journal(), journal()
+
+    def test_calls_that_differ_only_in_secrets_need_names(self) -> None:
+        with self.assertRaisesRegex(anneal.AnnealError, r"pay\.named"), anneal.flow("cards"):
+            cloud.pay("1111")
+            cloud.pay("2222")
+
     def test_an_argument_is_what_it_was_at_the_call(self) -> None:
         settings, results = {"numbers": []}, []
         with anneal.flow("loop") as flow:

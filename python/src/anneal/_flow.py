@@ -5,9 +5,7 @@ from __future__ import annotations
 import contextvars
 import functools
 import getpass
-import hashlib
 import json
-import math
 import os
 import secrets
 import socket
@@ -19,6 +17,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
+from ._calls import TYPES, Call, Result, copied, results_in, written
 from ._cluster import Cluster, connect
 from ._errors import AnnealError, ClusterError, StepFailed
 from ._names import name_all
@@ -38,8 +37,6 @@ _OURS = "a flow of "
 _SUBMIT = "/anneal.v1.Stacks/Submit"
 _TEMPLATE = 1
 _PART = 1 << 20
-_LONGEST_NAME = 100
-_TYPES = {str: "string", int: "number", float: "number", bool: "boolean", dict: "json", list: "json", tuple: "json"}
 _PRESENT: contextvars.ContextVar[Flow | None] = contextvars.ContextVar("anneal_flow", default=None)
 _WORKERS: dict[Cluster, tuple[frozenset[Step[Any]], Worker]] = {}
 _DECLARED: dict[Cluster, frozenset[Step[Any]]] = {}
@@ -53,92 +50,6 @@ _SHOWN = {
     "failed": "failed",
     "retrying": "is tried again",
 }
-
-
-class Call:
-    """A step of a flow, with its arguments."""
-
-    def __init__(self, step: Step[Any], given: str | None, arguments: dict[str, Any]) -> None:
-        """Take what was called."""
-        self.step = step
-        self.given = given
-        self.arguments = arguments
-        self.name = given or ""
-        # Kept: in a long row of steps each label has that of the one before in it.
-        self.short = self.label()
-
-    def hides(self, argument: str) -> bool:
-        """Say whether an argument is kept out of the template. What refers to other steps has no value yet."""
-        value = self.arguments[argument]
-        return argument in self.step.secret and type(value) in _TYPES and next(_results_in(value), None) is None
-
-    def parameter(self, argument: str) -> str:
-        """Name the parameter that has a secret argument."""
-        return f"secret_{hashlib.sha256(f'{self.name}/{argument}'.encode()).hexdigest()[:12]}"
-
-    def properties(self) -> dict[str, Any]:
-        """Write its arguments as a template has them."""
-        return {
-            name: {"get_param": self.parameter(name)} if self.hides(name) else _written(value) for name, value in self.arguments.items()
-        }
-
-    def label(self, most: int | None = 1) -> str:
-        """Say which call it is, by what it was first given: that names things, as a rule."""
-        shown = [value for name, value in self.arguments.items() if name not in self.step.secret][:most]
-        texts = [f"{it.call.short}{''.join(f'.{part}' for part in it.path)}" if isinstance(it, Result) else str(it) for it in shown]
-        text = f"{self.step.function.__name__}({', '.join(texts)})"
-        plain = "".join(letter if letter.isprintable() and letter != "/" else "_" for letter in text)
-        if plain == text and len(text) <= _LONGEST_NAME:
-            return text
-        return f"{plain[:_LONGEST_NAME]}~{hashlib.sha256(text.encode()).hexdigest()[:6]}"
-
-
-class Result:
-    """What a step will give. Pass it, or a part of it, to other steps; `flow.wait()[it]` is its value."""
-
-    def __init__(self, call: Call, path: tuple[str | int, ...] = ()) -> None:
-        """Refer to this step."""
-        self.call = call
-        self.path = path
-
-    @property
-    def name(self) -> str:
-        """The step's name, once the flow is written."""
-        return self.call.name or self.call.short
-
-    def __getitem__(self, key: str | int) -> Result:
-        """Refer to a part of it."""
-        return Result(self.call, (*self.path, key))
-
-    def __iter__(self) -> Iterator[Any]:
-        """Refuse: nobody knows yet how many there are."""
-        raise TypeError(f"what {self.name} gives is not known yet: pass it to a step, or take parts of it by their keys")
-
-    def __bool__(self) -> bool:
-        """Refuse, likewise."""
-        raise TypeError(f"what {self.name} gives is not known yet: decide on it within a step")
-
-    def __eq__(self, other: object) -> bool:
-        """Refuse, likewise."""
-        if isinstance(other, Result):
-            return self.call is other.call and self.path == other.path
-        raise TypeError(f"what {self.name} gives is not known yet: compare it within a step")
-
-    def __hash__(self) -> int:
-        """Tell it from others."""
-        return hash((id(self.call), self.path))
-
-    def __str__(self) -> str:
-        """Refuse: the text would have no value in it."""
-        raise TypeError(f"what {self.name} gives is not known yet: put texts together within a step")
-
-    def __format__(self, spec: str) -> str:
-        """Refuse, likewise."""
-        return str(self)
-
-    def __repr__(self) -> str:
-        """Name the step."""
-        return f"<result of {self.name}{''.join(f'[{part!r}]' for part in self.path)}>"
 
 
 class Flow:
@@ -194,10 +105,10 @@ class Flow:
         """Add a step."""
         for key, value in arguments.items():
             try:
-                _written(value)
+                written(value)
             except TypeError as why:
                 raise TypeError(f"{step.function.__name__}({key}=…): {why}") from None
-        call = Call(step, name, _copied(arguments))
+        call = Call(step, name, copied(arguments))
         self._calls.append(call)
         return Result(call)
 
@@ -210,18 +121,47 @@ class Flow:
 
     def _recall(self) -> str | None:
         """Learn which steps the stack has now, and give its description. None: there is no such stack."""
-        stack = api.StackRef(namespace=self.cluster.namespace, name=self.name)
         self._earlier = {}
         try:
-            # Its template alone is to be had only as YAML.
-            chunks = self.cluster.ask_for_all("/anneal.v1.Stacks/Export", stack)
+            template = self._declared()
+            self._earlier = self._not_undone() | (template.get("resources") or {})
         except ClusterError as error:
             if "there is no stack" in str(error):
                 return None
             raise
-        template = json.loads(b"".join(chunk.data for chunk in chunks))["template"]
-        self._earlier = template.get("resources") or {}
         return str(template.get("description", ""))
+
+    def _declared(self, revision: int = 0) -> dict[str, Any]:
+        """Give the template of a revision, or the present one."""
+        stack = api.StackRef(namespace=self.cluster.namespace, name=self.name, revision=revision)
+        # Its template alone is to be had only as YAML.
+        chunks = self.cluster.ask_for_all("/anneal.v1.Stacks/Export", stack)
+        return dict(json.loads(b"".join(chunk.data for chunk in chunks))["template"])
+
+    def _not_undone(self) -> dict[str, Any]:
+        """Give the calls of earlier runs whose undo is still to come: one that returns under another name would be hit by it."""
+        stack = api.StackRef(namespace=self.cluster.namespace, name=self.name)
+        request = api.ListResourcesRequest(stack=stack, brief=True, phases=["unwanted"])
+        names: set[str] = set()
+        while True:
+            page = self.cluster.ask("/anneal.v1.Resources/List", request)
+            names.update(resource.name for resource in page.resources)
+            if not page.next_page_token:
+                break
+            request.page_token = page.next_page_token
+        found: dict[str, Any] = {}
+        revision = self.cluster.ask("/anneal.v1.Stacks/Show", stack).revision if names else 0
+        while names and (revision := revision - 1) > 0:
+            try:
+                resources = self._declared(revision).get("resources") or {}
+            except ClusterError as error:
+                if "is not kept any more" not in str(error):
+                    raise
+                # An earlier one that was settled may be.
+                continue
+            found |= {name: resources[name] for name in names & resources.keys()}
+            names -= resources.keys()
+        return found
 
     @property
     def template(self) -> dict[str, Any]:
@@ -241,7 +181,7 @@ class Flow:
         for call in self._calls:
             for argument, value in call.arguments.items():
                 if call.hides(argument):
-                    yield call.parameter(argument), _TYPES[type(value)], value if isinstance(value, str) else as_json(value)
+                    yield call.parameter(argument), TYPES[type(value)], value if isinstance(value, str) else as_json(value)
 
     def start(self) -> Flow:
         """Have it done. What is the same as before is kept, and what is not there any more is undone."""
@@ -291,7 +231,7 @@ class Flow:
         """Tell whoever does the steps here which parts of their results others take."""
         used: dict[str, set[tuple[str | int, ...]]] = {}
         for call in self._calls:
-            for result in _results_in(call.arguments):
+            for result in results_in(call.arguments):
                 if result.path:
                     used.setdefault(result.name, set()).add(result.path)
         if used:
@@ -505,46 +445,6 @@ def flow(
     steps. `take_over=True`: the flow of this name was written by another program, and is this one's from now on.
     """
     return Flow(name, on_failure=on_failure, cluster=cluster, start=start, work=work, take_over=take_over)
-
-
-def _written(value: Any) -> Any:
-    """Write a value so that the template says just that, whatever it looks like."""
-    if isinstance(value, Result):
-        return {"get_attr": [value.name, "result", *value.path]}
-    if isinstance(value, Mapping):
-        if any(not isinstance(key, str) for key in value):
-            raise TypeError(f"keys are texts, and {value!r} has others")
-        written = {key: _written(item) for key, item in value.items()}
-        if len(written) != 1:
-            return written
-        # With one key it could be taken for a function.
-        ((key, item),) = written.items()
-        return {"map_replace": [{"key-0": item}, {"keys": {"key-0": key}}]}
-    if isinstance(value, (list, tuple)):
-        return [_written(item) for item in value]
-    if isinstance(value, float) and not math.isfinite(value):
-        raise TypeError(f"JSON has no word for {value}")
-    if value is None or isinstance(value, (str, int, float, bool)):
-        return value
-    raise TypeError(f"{type(value).__name__} can't be given to a step: what steps take and give is what JSON can say")
-
-
-def _copied(value: Any) -> Any:
-    """Keep a value as it is now: a loop may change its list or dictionary before the flow starts."""
-    if isinstance(value, Mapping):
-        return {key: _copied(item) for key, item in value.items()}
-    if isinstance(value, list):
-        return [_copied(item) for item in value]
-    return tuple(map(_copied, value)) if isinstance(value, tuple) else value
-
-
-def _results_in(value: Any) -> Iterator[Result]:
-    """Go through the results of other steps that are in it."""
-    if isinstance(value, Result):
-        yield value
-    elif isinstance(value, (Mapping, list, tuple)):
-        for item in value.values() if isinstance(value, Mapping) else value:
-            yield from _results_in(item)
 
 
 def _in_pieces(header: Any, texts: list[Any]) -> list[Any]:

@@ -6,13 +6,16 @@ import json
 from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, Any
 
+from ._calls import Call, results_in, written
+from ._errors import AnnealError
+
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from ._flow import Call
     from ._steps import Step
 
 Mark = tuple[str, ...]
+Marked = tuple[Call, list[Mark]]
 
 
 def name_all(calls: Sequence[Call], before: Mapping[str, Any]) -> None:
@@ -36,21 +39,50 @@ def name_all(calls: Sequence[Call], before: Mapping[str, Any]) -> None:
     nameless = [(call, _marks(call.step, call.properties())) for call in calls if not call.given]
     alike = Counter(mark for _, marks in nameless for mark in marks)
     short = Counter(call.short for call in calls)
+    _refuse_twins(nameless)
 
-    for call, marks in nameless:
-        own = next((depth for depth, mark in enumerate(marks) if alike[mark] == 1), len(marks) - 1)
-        *beginnings, whole = [earlier.get(mark, []) for mark in _marks(call.step, call.properties())[own:]]
-        same = [*whole, *(names[0] for names in beginnings if len(names) == 1)]
-        name = next((name for name in same if name not in taken), "")
-        if not name:
+    for layer in _layers(calls, nameless):
+        # All that were there before keep their names, before any name is given anew.
+        new = []
+        for call, marks in layer:
+            own = next((depth for depth, mark in enumerate(marks) if alike[mark] == 1), len(marks) - 1)
+            *beginnings, whole = [earlier.get(mark, []) for mark in _marks(call.step, call.properties())[own:]]
+            same = [*whole, *(names[0] for names in beginnings if len(names) == 1)]
+            if name := next((name for name in same if name not in taken), ""):
+                call.name = name
+                taken.add(name)
+            else:
+                new.append(call)
+        for call in new:
             is_alone = short[call.short] == 1
             number, name = 1, (label := call.short if is_alone else call.label(None))
-            # A call further down may be the one that had it.
+            # A call of a later layer may be the one that had it.
             while name in taken or (name in held and not is_alone):
                 number += 1
                 name = f"{label} {number}"
-        call.name = name
-        taken.add(name)
+            call.name = name
+            taken.add(name)
+
+
+def _layers(calls: Sequence[Call], nameless: Sequence[Marked]) -> list[list[Marked]]:
+    """Put each call after those whose results it uses: it is known by their names."""
+    depths: dict[Call, int] = {}
+    for call in calls:
+        depths[call] = max((depths.get(used.call, 0) + 1 for used in results_in(call.arguments)), default=0)
+    layers: dict[int, list[Marked]] = defaultdict(list)
+    for call, marks in nameless:
+        layers[depths[call]].append((call, marks))
+    return [layers[depth] for depth in sorted(layers)]
+
+
+def _refuse_twins(nameless: Sequence[Marked]) -> None:
+    """Refuse calls that differ in secrets alone: nothing that is stored would tell which of them has left the flow."""
+    first: dict[Mark, Call] = {}
+    for call, marks in nameless:
+        twin = first.setdefault(marks[-1], call)
+        if any(written(call.arguments.get(name)) != written(twin.arguments.get(name)) for name in call.step.secret):
+            function = call.step.function.__name__
+            raise AnnealError(f"two calls of {function} differ only in secret arguments: tell them apart, as in {function}.named(NAME)(…)")
 
 
 def _marks(step: Step[Any], properties: Mapping[str, Any]) -> list[Mark]:

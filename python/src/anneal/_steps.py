@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
 from ._wire import work
 
 if TYPE_CHECKING:
-    from ._flow import Result
+    from ._calls import Result
 
 Function = TypeVar("Function", bound=Callable[..., Any])
 Lost = Literal["again", "undo", "ask"]
@@ -137,8 +137,8 @@ class Step(Generic[Function]):
         """Name the arguments of `undo`, `read` or `update` that could be meant for what the step gave."""
         named = [it for it in _parameters(function) if it.kind != it.VAR_KEYWORD]
         others = [it for it in named if it.name != "ctx" and it.name not in self.parameters]
-        # In `delete(box, force=False)` it is the box.
-        return [it.name for it in others if it.default is it.empty] or [it.name for it in others]
+        # In `delete(box, force=False)` and `delete(box=None, force=False)` it is the box, and never `force`.
+        return [it.name for it in others if it.default is it.empty] or [it.name for it in others if it.default is None]
 
     def takes_result(self, function: Callable[..., Any] | None) -> bool:
         """Say whether `undo`, `read` or `update` is given what the step gave."""
