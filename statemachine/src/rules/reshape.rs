@@ -10,6 +10,7 @@ use crate::row::{Observed, Role};
 use crate::rules::look::creatable;
 use crate::rules::settle::desired_fingerprint;
 use crate::state::State;
+use std::collections::BTreeSet;
 
 impl ApplyContext<'_> {
     /// Takes one step, if one is due. True: look again.
@@ -46,6 +47,18 @@ impl ApplyContext<'_> {
         let Some(deposed) = to_take_back(self.state, id) else {
             return false;
         };
+        let mut open = BTreeSet::from([deposed]);
+        while let Some(deposed) = open.pop_first() {
+            self.take_back(deposed);
+            // A mark does not say for whose sake it was made. Other replacements below one that goes are taken back too, and their
+            // providers asked again: keeping the mark might delete what can stay, and dropping it alone would delete from under it.
+            open.extend(self.take_nothing_along(deposed));
+        }
+        true
+    }
+
+    fn take_back(&mut self, deposed: InstanceId) {
+        let id = self.state.instance(deposed).row.resource;
         if let Some(current) = self.state.resource(id).current {
             if self.state.instance(current).row.is_absent() {
                 self.forget(current);
@@ -55,7 +68,7 @@ impl ApplyContext<'_> {
         }
         self.set_role(deposed, Role::Current);
         self.end_precedence(id);
-        self.take_nothing_along(deposed);
+        self.enqueue(id);
         if self.state.resource_mut(id).row.replacing.take().is_some() {
             self.touch_resource(id);
         }
@@ -64,7 +77,6 @@ impl ApplyContext<'_> {
             EventKind::TakenBack,
             "the earlier instance is current again",
         );
-        true
     }
 
     /// There is no successor any more that others would have to go before.

@@ -103,8 +103,8 @@ fn is_right(state: &State, id: InstanceId) -> bool {
         && row.fingerprint == desired_fingerprint(state, row.resource)
 }
 
-/// The resources whose replacements these instances may have had to go before, as far as nothing of them is deleted yet.
-fn replaced_below(state: &State, above: BTreeSet<InstanceId>) -> BTreeSet<ResourceId> {
+/// The replaced instances that these may have had to go before, as far as they can still be taken back.
+fn replaced_below(state: &State, above: BTreeSet<InstanceId>) -> BTreeSet<InstanceId> {
     let (mut open, mut seen) = (Vec::from_iter(above.iter().copied()), above);
     let mut replaced = BTreeSet::new();
     while let Some(id) = open.pop() {
@@ -114,8 +114,12 @@ fn replaced_below(state: &State, above: BTreeSet<InstanceId>) -> BTreeSet<Resour
             if row.replaced_along {
                 open.push(*below);
             }
-            if row.goes_first() && row.may_come_back() {
-                replaced.insert(row.resource);
+            let owner = state.resource(row.resource);
+            let is_absent = |successor| state.instance(successor).row.is_absent();
+            let is_replaced = owner.definition().is_some() && owner.current.is_none_or(is_absent);
+            let is_newest = owner.deposed().next_back() == Some(*below);
+            if row.goes_first() && row.may_come_back() && is_replaced && is_newest {
+                replaced.insert(*below);
             }
         }
     }
@@ -133,27 +137,13 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// An instance stays after all, and so does what was to go with it.
-    pub(crate) fn take_nothing_along(&mut self, id: InstanceId) {
+    /// An instance stays after all, and so does what was to go with it. Gives the other instances that those may have had to go before.
+    pub(crate) fn take_nothing_along(&mut self, id: InstanceId) -> BTreeSet<InstanceId> {
         self.mark_along(id, false);
         let spared = self.mark_above(id, false, |state, above| {
             state.instance(above).row.replaced_along
         });
-        // A mark does not say for whose sake it was made. Other replacements below it are taken back too, and their providers asked
-        // again: keeping the mark might delete what can stay, and dropping it might leave them waiting for ever.
-        for other in replaced_below(self.state, spared) {
-            if self
-                .state
-                .resource_mut(other)
-                .row
-                .replacing
-                .take()
-                .is_some()
-            {
-                self.touch_resource(other);
-                self.enqueue(other);
-            }
-        }
+        replaced_below(self.state, spared)
     }
 
     /// Marks what stands on an instance and `fits`, and so on upwards. Gives those.

@@ -40,7 +40,7 @@ impl Catalogue {
         self.definitions.get(&digest)
     }
 
-    /// The same for many. Each is looked for a few steps after the one before, and only then among all.
+    /// Finds many definitions. Each is looked for a few steps after the one before, and only then among all.
     pub(crate) fn find_each(
         &self,
         digests: impl Iterator<Item = Digest>,
