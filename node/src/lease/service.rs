@@ -41,7 +41,7 @@ impl Engines for EngineService {
         // Its replica gets no entries, so it would never see what it is assigned.
         self.replica.level().admit(level_said(request.metadata()))?;
         let request = request.into_inner();
-        // Nor does that of a member that was removed, whose host would seem alive and could not be forgotten.
+        // The engine of a removed member would make its host seem alive, and that could not be forgotten.
         let membership = self.replica.membership();
         let ids = [request.member_id, keeper_of(request.member_id)];
         if request.member_id != 0 && ids.iter().all(|id| membership.get_node(id).is_none()) {

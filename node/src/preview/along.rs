@@ -25,15 +25,19 @@ pub(crate) struct Along {
     pub(crate) must_go_first: bool,
 }
 
-/// Whether an instance that is to be replaced would be deleted from under an object of Terraform's providers.
+/// Whether an object of Terraform's providers that is to be replaced would be deleted from under another. Other providers don't tell
+/// which values a successor will have.
 pub(crate) fn may_take_along(state: &StateMachine, id: InstanceId, may_share_name: bool) -> bool {
     let Some(instance) = state.instance(id) else {
         return false;
     };
     let goes_first = replacement(state, instance.row.resource).deletes_first(may_share_name);
-    let above = state.required_by(instance.row.resource);
-    let mut types = above.filter_map(|above| state.glance(above)?.type_name());
-    goes_first && types.any(|type_name| is_hosted(type_name))
+    let hosted = |id| {
+        let type_name = state.glance(id).and_then(|it| it.type_name());
+        type_name.is_some_and(|type_name| is_hosted(type_name))
+    };
+    let own = instance.row.resource;
+    goes_first && hosted(own) && state.required_by(own).any(hosted)
 }
 
 /// Asks the providers. Blocks.

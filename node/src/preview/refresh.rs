@@ -25,6 +25,9 @@ pub(super) type Refreshed = RefCell<HashMap<InstanceId, Read>>;
 impl Walk<'_> {
     /// Reads ahead, many at a time, the objects of those resources whose definitions change. Blocks.
     pub(super) fn refresh_all(&self, names: &[Text]) {
+        let Some(refreshed) = &self.refreshed else {
+            return;
+        };
         let reads = names.iter().filter_map(|name| {
             let definition = self.declared(name).filter(|it| is_read(it))?;
             let (id, row, type_name) = self.there(name).current?;
@@ -35,7 +38,7 @@ impl Walk<'_> {
         });
         let reads = stream::iter(reads).buffer_unordered(AT_A_TIME);
         let read = Handle::current().block_on(reads.collect());
-        self.refreshed.replace(read);
+        refreshed.replace(read);
     }
 
     /// The bytes that the provider of an instance is to plan from. Blocks.
@@ -48,15 +51,15 @@ impl Walk<'_> {
         definition: &Definition,
         (id, row): (InstanceId, &InstanceRow),
     ) -> Result<Read, Refused> {
-        if let Some(read) = self.refreshed.borrow().get(&id) {
+        let Some(refreshed) = self.refreshed.as_ref().filter(|_| is_read(definition)) else {
+            return Ok(Ok(Some(self.private(id)?)));
+        };
+        if let Some(read) = refreshed.borrow().get(&id) {
             return Ok(read.clone());
         }
         let private = self.private(id)?;
-        if !is_read(definition) {
-            return Ok(Ok(Some(private)));
-        }
         let read = Handle::current().block_on(self.read(name, definition, row, private));
-        self.refreshed.borrow_mut().insert(id, read.clone());
+        refreshed.borrow_mut().insert(id, read.clone());
         Ok(read)
     }
 

@@ -54,8 +54,8 @@ pub(super) struct Walk<'a> {
     parameters: ParameterValues,
     /// Objects that somebody else has managed so far.
     taken: Taken,
-    /// Objects of Terraform's providers, as they are by now.
-    pub(super) refreshed: Refreshed,
+    /// Objects of Terraform's providers, as they are by now. `None`: they are not read.
+    pub(super) refreshed: Option<Refreshed>,
     /// Bytes that old and new values may still take.
     pub(super) room: Cell<usize>,
 }
@@ -91,7 +91,6 @@ impl<'a> Walk<'a> {
             ..stored
         };
         walk.taken = walk.read_known(known);
-        walk.refresh_all(&walk.order);
         Ok(walk)
     }
 
@@ -129,7 +128,7 @@ impl<'a> Walk<'a> {
             times: HashMap::new(),
             parameters,
             taken: Taken::new(),
-            refreshed: Refreshed::default(),
+            refreshed: Some(Refreshed::default()),
             room: Cell::new(VALUES_BYTES),
         }
     }
@@ -185,6 +184,7 @@ impl<'a> Walk<'a> {
 
     /// Every resource, in the order of names.
     pub(super) fn resources(mut self) -> Result<Vec<v1::PreviewResource>, Refused> {
+        self.refresh_all(&self.order);
         let mut queue: VecDeque<Text> = self.order.clone().into();
         while let Some(name) = queue.pop_front() {
             let times = self.times.entry(name.clone()).or_default();
@@ -221,7 +221,9 @@ impl<'a> Walk<'a> {
     }
 
     /// The first of what is set that would be replaced, and why.
-    pub(super) fn first_replaced(self) -> Result<Option<(String, String)>, Refused> {
+    pub(super) fn first_replaced(mut self) -> Result<Option<(String, String)>, Refused> {
+        // No submission waits for a cloud: a replacement that drift causes is refused when its turn comes.
+        self.refreshed = None;
         for name in &self.order {
             match self.weigh_named(name)? {
                 Some((weighed, _)) if weighed.action == "replace" => {

@@ -45,11 +45,6 @@ const DECLARED_WITHIN: Duration = Duration::from_secs(8);
 const WORKER: u32 = 40;
 /// Workers of one member at a time.
 const MOST_WORKERS: u64 = 1 << 12;
-
-/// The member that keeps the lease of a worker's engine.
-pub(crate) fn keeper_of(engine: u64) -> u64 {
-    engine & ((1 << WORKER) - 1)
-}
 /// Calls at a time that one worker may ask for.
 const MOST_CALLS: u32 = 10_000;
 /// Answers that could not be told to the leader within this are found out anew.
@@ -59,6 +54,11 @@ const LAST_REPORTS: Duration = Duration::from_secs(10);
 const ANSWER_BYTES: usize = 64 << 20;
 
 type Session = Arc<Engine>;
+
+/// The member that keeps the lease of a worker's engine.
+pub(crate) fn keeper_of(engine: u64) -> u64 {
+    engine & ((1 << WORKER) - 1)
+}
 
 /// The workers of this member.
 #[derive(Clone)]
