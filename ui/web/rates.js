@@ -70,7 +70,13 @@ function chart({ since_ms, now_ms, step_ms, steps }, most, label) {
     "div",
     { class: "chart", role: "img", "aria-label": `Rates of the last ${minutes} minutes. ${label}` },
     axis("scale", [...scale, "0"]),
-    svg("svg", { viewBox: `0 0 ${width} ${HEIGHT}`, preserveAspectRatio: "none" }, unknown, lines, ...bars),
+    svg(
+      "svg",
+      { viewBox: `0 0 ${width} ${HEIGHT}`, preserveAspectRatio: "none", "aria-hidden": "true" },
+      unknown,
+      lines,
+      ...bars,
+    ),
     axis("times", [`${minutes} min ago`, `${minutes / 2} min ago`, "now"]),
     el(
       "div",

@@ -126,6 +126,8 @@ resources:
     browser.press("Preview").await;
     browser.sees("Nothing would change").await;
 
+    // The plan has scrolled the tabs under the bar at the top.
+    browser.run("scrollTo(0, 0)").await;
     browser.press("Revisions").await;
     browser.press("Go back to it…").await;
     browser.lists("dialog dd", &["true → false"]).await;
