@@ -2,6 +2,7 @@
 //!
 //! Goes by the text itself: whatever path a secret takes through a provider, it shows where it comes out.
 
+use anneal_provider::Values;
 use serde_json::Value as Json;
 
 /// A shorter secret is found in everything by chance: it only counts where it is all there is.
@@ -19,6 +20,18 @@ pub(crate) struct Secrets {
 }
 
 impl Secrets {
+    /// Those at these JSON pointers into some properties.
+    pub(crate) fn at(properties: &Values, pointers: &[String]) -> Self {
+        let texts = match pointers.is_empty() {
+            true => Vec::new(),
+            false => texts_at(&properties.clone().into(), pointers),
+        };
+        Self {
+            texts,
+            at: pointers.to_vec(),
+        }
+    }
+
     /// Whether a property is secret, as a whole or in part.
     pub(crate) fn are_in(&self, property: &str) -> bool {
         self.at.iter().any(|pointer| {

@@ -5,6 +5,8 @@
 
 use anneal_provider::{PropertyDifference, PropertyPath, Step, TypeSchema};
 
+use crate::execute::secrets::{Secrets, carries};
+
 /// Stands where a secret would.
 pub(crate) const MASK: &str = "\"***\"";
 /// A value longer than this is cut: differences travel in log entries.
@@ -28,10 +30,10 @@ impl Masked {
     }
 }
 
-/// Masks differences. `sensitive` are JSON pointers; `None`: it is not known what is.
+/// Masks differences. Without `secrets` it is not known what is secret.
 pub(crate) fn masked(
     differences: &[PropertyDifference],
-    sensitive: Option<&[String]>,
+    secrets: Option<&Secrets>,
     schema: Option<&TypeSchema>,
 ) -> Vec<Masked> {
     let one = |difference: &PropertyDifference| {
@@ -41,8 +43,12 @@ pub(crate) fn masked(
             .top()
             .and_then(|name| schema?.property(name))
             .is_some_and(|property| property.secret);
-        let by_value =
-            sensitive.is_none_or(|sensitive| sensitive.iter().any(|secret| touches(&path, secret)));
+        let by_value = secrets.is_none_or(|secrets| {
+            // A provider may repeat a secret in a property that no template names.
+            let mut sides = [&difference.desired, &difference.found].into_iter();
+            secrets.at.iter().any(|secret| touches(&path, secret))
+                || sides.any(|side| carries(side, &secrets.texts))
+        });
         let secret = by_schema || by_value;
         let show = |value: &serde_json::Value| {
             if secret {
@@ -104,9 +110,23 @@ mod tests {
         }
     }
 
+    fn at(sensitive: &[&str]) -> Secrets {
+        Secrets {
+            at: sensitive.iter().map(|text| (*text).to_owned()).collect(),
+            ..Secrets::default()
+        }
+    }
+
     fn shown(path: PropertyPath, sensitive: &[&str]) -> Masked {
-        let sensitive: Vec<String> = sensitive.iter().map(|text| (*text).to_owned()).collect();
-        masked(&[difference(path)], Some(&sensitive), None).remove(0)
+        masked(&[difference(path)], Some(&at(sensitive)), None).remove(0)
+    }
+
+    #[test]
+    fn a_secret_is_masked_where_a_provider_repeats_it() {
+        let declared = json!({ "tags": { "key": "hunter2" } });
+        let secrets = Secrets::at(declared.as_object().unwrap(), &["/tags/key".to_owned()]);
+        let repeated = [difference(PropertyPath::property("tags_all").name("key"))];
+        assert!(masked(&repeated, Some(&secrets), None)[0].is_hidden());
     }
 
     #[test]
@@ -125,12 +145,12 @@ mod tests {
         let registry = anneal_provider::Registry::built_in(&companion);
         let schema = registry.schema("Anneal::File");
         let edited = [difference(PropertyPath::property("content"))];
-        let shown = masked(&edited, Some(&[]), schema).remove(0);
+        let shown = masked(&edited, Some(&at(&[])), schema).remove(0);
         assert_eq!(
             (&*shown.desired, &*shown.found),
             ("\"hunter2\"", "\"other\"")
         );
-        let hidden = masked(&edited, Some(&["/content".to_owned()]), schema).remove(0);
+        let hidden = masked(&edited, Some(&at(&["/content"])), schema).remove(0);
         assert_eq!((&*hidden.desired, &*hidden.found), (MASK, MASK));
     }
 
@@ -148,7 +168,7 @@ mod tests {
         schema.properties.push(secret);
         let found = masked(
             &[difference(PropertyPath::property("a/b"))],
-            Some(&[]),
+            Some(&at(&[])),
             Some(&schema),
         );
         assert_eq!(found[0].desired, MASK);

@@ -29,6 +29,7 @@ use crate::codec;
 use crate::execute::config::Configured;
 use crate::execute::order::Surroundings;
 use crate::execute::secrets;
+use crate::execute::secrets::Secrets;
 use crate::execute::values::{Produced, Stored, Values};
 use crate::lease::Engine;
 use crate::replica::{Replica, Rows};
@@ -344,11 +345,8 @@ impl Reader {
             .surroundings
             .registry
             .schema(&settled.definition.type_name);
-        Ok(masked(
-            differences,
-            evaluated.as_ref().map(|evaluated| &*evaluated.sensitive),
-            schema,
-        ))
+        let secrets = evaluated.map(|it| Secrets::at(&it.properties, &it.sensitive));
+        Ok(masked(differences, secrets.as_ref(), schema))
     }
 
     fn context(&self, settled: &Settled, config: Arc<Value>) -> CallContext {

@@ -7,7 +7,7 @@ use anneal_provider::{TypeSchema, Values};
 use anneal_template::PartlyEvaluated;
 use serde_json::Value as Json;
 
-use crate::execute::secrets::{Secrets, carries, texts_at};
+use crate::execute::secrets::{Secrets, carries};
 
 /// Stands where a secret would.
 const MASK: &str = "******";
@@ -101,11 +101,7 @@ pub(super) fn secret_attributes(
     after: &PartlyEvaluated,
     attributes: &Values,
 ) -> BTreeSet<String> {
-    let properties = Json::Object(after.properties.clone());
-    let secrets = Secrets {
-        texts: texts_at(&properties, &after.sensitive),
-        at: after.sensitive.clone(),
-    };
+    let secrets = Secrets::at(&after.properties, &after.sensitive);
     let is_secret = |name: &str, value: &Json| {
         let declared = schema.and_then(|schema| schema.attribute(name));
         let computed_from = declared.and_then(|it| it.computed_from.as_deref());

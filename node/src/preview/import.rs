@@ -69,10 +69,11 @@ pub(crate) async fn preview_import(
     };
     let question = refer::question(type_name, id, &wanted.properties, Prior::default());
     let read = tokio::time::timeout(READ_TIME, provider.read(&ctx, question)).await;
+    let hidden = secrets::Secrets::at(&wanted.properties, &wanted.sensitive);
     let failed = |message: String| v1::CheckReply {
         failures: vec![v1::CheckFailure {
             resource: resource.to_owned(),
-            message: secrets::masked(message, &configured.secrets),
+            message: secrets::masked(message, &[&*configured.secrets, &*hidden.texts].concat()),
         }],
         ..Default::default()
     };
@@ -119,7 +120,7 @@ pub(crate) async fn preview_import(
         let name = it.path.top();
         name.is_some_and(|name| wanted.properties.contains_key(name))
     });
-    let shown = masked(&differences, Some(&wanted.sensitive), Some(schema));
+    let shown = masked(&differences, Some(&hidden), Some(schema));
     let differences = shown.into_iter().map(|it| v1::PropertyDifference {
         path: it.path,
         desired: it.desired,

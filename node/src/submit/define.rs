@@ -16,7 +16,10 @@ use bytes::Bytes;
 use serde_json::Value;
 use tokio::runtime::Handle;
 
-use crate::execute::values::canonical;
+use crate::execute::{
+    secrets::{Secrets, masked},
+    values::canonical,
+};
 
 use super::{
     refusal::{Invalid, Refused},
@@ -155,7 +158,9 @@ impl<'a> Definer<'a> {
         for diagnostic in diagnostics {
             let mut path = PropertyPath::property("properties");
             path.0.extend(diagnostic.path.0);
-            self.object(resource, path, diagnostic.message);
+            // Providers repeat the value that they don't like.
+            let secrets = Secrets::at(&partly.properties, &partly.sensitive);
+            self.object(resource, path, masked(diagnostic.message, &secrets.texts));
         }
         let traits = TypeTraits {
             realm: realm(type_name, &definition.body),
