@@ -289,7 +289,9 @@ impl Provider for Hosted {
 
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
         let place = Place::of_preview();
-        let kept = request.prior.map(|prior| kept(prior.private)).transpose()?;
+        // A data source keeps nothing.
+        let prior = request.prior.filter(|_| !own_name(request.type_name).1);
+        let kept = prior.map(|prior| kept(prior.private)).transpose()?;
         let (config, type_name) = (request.config, request.type_name);
         let asked = self.asked(&place, config, type_name, None, kept.as_ref());
         let resource = match asked.await? {

@@ -31,6 +31,12 @@ pub(super) fn of_change(change: &v1::PropertyChange) -> Vec<String> {
     }
     let mut lines = between(name, &change.before, &change.after);
     if change.unknown {
+        // A part that is not known travels as null.
+        for line in &mut lines {
+            if let Some(before) = line.strip_suffix(" → null") {
+                *line = format!("{before} → not known yet");
+            }
+        }
         lines.push(format!("{name}: not all of it is known yet"));
     }
     lines
@@ -274,6 +280,11 @@ mod tests {
             ..change("\"a\"", "")
         };
         assert_eq!(of_change(&later), ["p: a → not known yet"]);
+        let partly = v1::PropertyChange {
+            unknown: true,
+            ..change(r#"{"id":"a"}"#, r#"{"id":null}"#)
+        };
+        assert_eq!(of_change(&partly)[0], "p.id: a → not known yet");
     }
 
     #[test]

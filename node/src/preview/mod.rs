@@ -41,7 +41,7 @@ use crate::{
     replica::Replica,
     submit::{
         Compiler, NothingKnown, PAGE, Prepared, Questions, Received, Refused, Submitter, plan_id,
-        replacing,
+        with_effects,
     },
 };
 
@@ -127,8 +127,8 @@ pub async fn preview(
                 full::describe(&mut summary, &prepared, replica)?;
             }
             let declared = header.in_full.then(|| Declared::of(&prepared));
-            let resources = Walk::new(compiler, replica, prepared)?.resources()?;
-            summary.plan_id = replacing(summary.plan_id, replaced(&resources));
+            let (resources, _) = Walk::new(compiler, replica, prepared)?.resources()?;
+            summary.plan_id = with_effects(summary.plan_id, &resources);
             let resources = match declared {
                 Some(declared) => declared.complete(compiler, replica, resources)?,
                 None => resources,
@@ -155,15 +155,10 @@ pub async fn preview(
     Ok(items.map(item).collect())
 }
 
-fn replaced(resources: &[v1::PreviewResource]) -> impl Iterator<Item = &str> {
-    let replaced = resources.iter().filter(|it| it.action == "replace");
-    replaced.map(|it| it.name.as_str())
-}
-
 /// The id of the plan that a preview of this submission would show now.
 ///
 /// # Errors
-/// If rows can't be read, or too much is asked for at once.
+/// If rows can't be read, too much is asked for at once, or a provider can't say what it would do.
 pub(crate) fn plan_now(
     compiler: &Compiler,
     replica: &Replica,
@@ -174,8 +169,8 @@ pub(crate) fn plan_now(
     let header = &received.header;
     let plan_id = plan_id(&header.namespace, &header.name, prepared);
     let whole = only(prepared, prepared.difference.clone());
-    let resources = Walk::new(compiler, replica, whole)?.resources()?;
-    Ok(replacing(plan_id, replaced(&resources)))
+    let (resources, unplanned) = Walk::new(compiler, replica, whole)?.resources()?;
+    unplanned.map_or_else(|| Ok(with_effects(plan_id, &resources)), Err)
 }
 
 /// The resources that a submission sets anew and must not replace: those that are protected now, or whose stack is.
@@ -226,11 +221,33 @@ pub(crate) fn spare_protected(
     let protected = protected_in(replica, prepared);
     let set = prepared.difference.set.iter();
     let set = set.filter(|set| protected.contains(&set.name));
-    let these = Difference {
-        set: set.cloned().collect(),
-        ..Difference::default()
+    let is_whole = prepared.base.as_ref().is_some_and(|it| it.options.protect);
+    let is_lifted = match is_whole {
+        true => prepared
+            .difference
+            .options
+            .as_ref()
+            .is_some_and(|it| !it.protect),
+        false => set
+            .clone()
+            .any(|set| set.definition.as_ref().is_some_and(|it| !it.policy.protect)),
     };
-    match Walk::new(compiler, replica, only(prepared, these))?.first_replaced()? {
+    let first = if is_lifted {
+        // Nothing will refuse it later, so all that follows from the change has to be known now.
+        let walk = Walk::new(
+            compiler,
+            replica,
+            only(prepared, prepared.difference.clone()),
+        )?;
+        walk.first_replaced_among(|name| is_whole || protected.contains(name))?
+    } else {
+        let these = Difference {
+            set: set.cloned().collect(),
+            ..Difference::default()
+        };
+        Walk::new(compiler, replica, only(prepared, these))?.first_replaced()?
+    };
+    match first {
         Some((name, because)) => Err(Refused::Protected { name, because }),
         None => Ok(()),
     }

@@ -3,7 +3,7 @@
 
 use std::{cell::RefCell, collections::HashMap};
 
-use anneal_provider::{Observed, Prior, ReadRequest, is_hosted};
+use anneal_provider::{Made, Observed, Prior, ReadRequest, is_hosted};
 use anneal_statemachine::{
     command::Definition,
     id::{InstanceId, Text},
@@ -16,8 +16,9 @@ use tokio::runtime::Handle;
 use super::{looking::AT_A_TIME, walk::Walk};
 use crate::submit::Refused;
 
-/// The provider's own bytes of an object as it is now, or why it can't be read. `None`: it has vanished.
-type Read = Result<Option<Bytes>, String>;
+/// An object as it is now, or why it can't be read. `None`: it has vanished. Of one that is not read, only the provider's own bytes
+/// are known.
+type Read = Result<Option<Made>, String>;
 
 /// Each object is read once, however often its resource is weighed.
 pub(super) type Refreshed = RefCell<HashMap<InstanceId, Read>>;
@@ -41,7 +42,7 @@ impl Walk<'_> {
         refreshed.replace(read);
     }
 
-    /// The bytes that the provider of an instance is to plan from. Blocks.
+    /// The object that the provider of an instance is to plan from. Blocks.
     ///
     /// # Errors
     /// If rows can't be read.
@@ -52,7 +53,7 @@ impl Walk<'_> {
         (id, row): (InstanceId, &InstanceRow),
     ) -> Result<Read, Refused> {
         let Some(refreshed) = self.refreshed.as_ref().filter(|_| is_read(definition)) else {
-            return Ok(Ok(Some(self.private(id)?)));
+            return Ok(unread(self.private(id)?));
         };
         if let Some(read) = refreshed.borrow().get(&id) {
             return Ok(read.clone());
@@ -72,7 +73,7 @@ impl Walk<'_> {
     ) -> Read {
         // Nothing is known of it by which it could be found, and the plan says so.
         if private.is_empty() {
-            return Ok(Some(private));
+            return unread(private);
         }
         let request = ReadRequest {
             type_name: &definition.type_name,
@@ -88,10 +89,17 @@ impl Walk<'_> {
             it.read(ctx, request).await
         });
         Ok(match read.await? {
-            Observed::Present(found) => Some(found.made.private),
+            Observed::Present(found) => Some(found.made),
             Observed::Absent { .. } => None,
         })
     }
+}
+
+fn unread(private: Bytes) -> Read {
+    Ok(Some(Made {
+        private,
+        ..Made::default()
+    }))
 }
 
 /// A data source has no object, and that of somebody else is never changed.

@@ -182,8 +182,8 @@ impl<'a> Walk<'a> {
         self.registry.provider(type_name)
     }
 
-    /// Every resource, in the order of names.
-    pub(super) fn resources(mut self) -> Result<Vec<v1::PreviewResource>, Refused> {
+    /// Weighs what is set, and whatever its changes reach.
+    fn follow(&mut self) -> Result<(), Refused> {
         self.refresh_all(&self.order);
         let mut queue: VecDeque<Text> = self.order.clone().into();
         while let Some(name) = queue.pop_front() {
@@ -204,9 +204,21 @@ impl<'a> Walk<'a> {
                 queue.extend(self.replica.dependents(now.id, &name));
             }
         }
+        Ok(())
+    }
+
+    /// Every resource, in the order of names; and the refusal of a plan that has them, if a provider could not plan one.
+    pub(super) fn resources(
+        mut self,
+    ) -> Result<(Vec<v1::PreviewResource>, Option<Refused>), Refused> {
+        self.follow()?;
         self.removals()?;
         self.unchanged()?;
         self.refusals();
+        let unplanned = self.weighed.iter().find_map(|(name, (weighed, _))| {
+            let (name, why) = (name.to_string(), weighed.unplanned.clone()?);
+            Some(Refused::Unplanned { name, why })
+        });
         let shown = |(name, (weighed, type_name)): (Text, (Weighed, Text))| v1::PreviewResource {
             name: name.to_string(),
             r#type: type_name.to_string(),
@@ -217,7 +229,7 @@ impl<'a> Walk<'a> {
             changes: weighed.changes,
             ..Default::default()
         };
-        Ok(self.weighed.into_iter().map(shown).collect())
+        Ok((self.weighed.into_iter().map(shown).collect(), unplanned))
     }
 
     /// The first of what is set that would be replaced, and why.
@@ -235,6 +247,18 @@ impl<'a> Walk<'a> {
         Ok(None)
     }
 
+    /// The first of these that would be replaced, and why; also for the sake of what it refers to.
+    pub(super) fn first_replaced_among(
+        mut self,
+        is_one: impl Fn(&Text) -> bool,
+    ) -> Result<Option<(String, String)>, Refused> {
+        self.refreshed = None;
+        self.follow()?;
+        let mut weighed = self.weighed.into_iter();
+        let first = weighed.find(|(name, (it, _))| it.action == "replace" && is_one(name));
+        Ok(first.map(|(name, (weighed, _))| (name.to_string(), weighed.because)))
+    }
+
     /// Says of what is protected that it would not be done.
     fn refusals(&mut self) {
         let Some(now) = &self.base else { return };
@@ -243,8 +267,10 @@ impl<'a> Walk<'a> {
             going.filter(|(_, (weighed, _))| matches!(weighed.action, "replace" | "delete"));
         let protected = protected_among(self.replica, now.id, going.map(|(name, _)| name));
         for (name, (weighed, _)) in &mut self.weighed {
+            let declared = self.set.get(name).and_then(Option::as_ref);
+            let will_be = declared.is_some_and(|it| it.policy.protect);
             let refused = match weighed.action {
-                "replace" => now.options.protect || protected.contains(name),
+                "replace" => now.options.protect || will_be || protected.contains(name),
                 "delete" => protected.contains(name),
                 _ => false,
             };

@@ -15,6 +15,7 @@ use anneal_statemachine::{
 use anneal_template::{
     Known, Lookup, PartlyEvaluated, evaluate_partial, external_id as stands_for,
 };
+use serde_json::Value as Json;
 use tokio::runtime::Handle;
 
 use super::{
@@ -22,7 +23,7 @@ use super::{
     walk::Walk,
 };
 use crate::{
-    execute::secrets::{masked, texts_at},
+    execute::secrets::{Secrets, masked},
     submit::{Refused, property_path},
 };
 
@@ -43,6 +44,13 @@ pub(super) struct Weighed {
     pub(super) reference_id: Option<Known>,
     /// Why the provider has given no plan, of a type of which nothing else can tell.
     pub(super) unplanned: Option<String>,
+}
+
+/// An attribute that somebody has changed outside: its declared values would not tell what a change does to it.
+struct Drifted {
+    name: String,
+    found: Json,
+    planned: Json,
 }
 
 /// What there is of a resource.
@@ -151,15 +159,20 @@ impl Walk<'_> {
                 ..self.replacing(definition)
             });
         }
+        let mut drifted = Vec::new();
         let planned = match self.refresh(name, definition, (*instance, row))? {
-            Ok(Some(private)) => {
+            Ok(Some(found)) => {
                 let prior = Prior {
                     properties: Some(&before),
                     attributes: None,
                     physical_id: row.physical_id.as_deref(),
-                    private: &private,
+                    private: &found.private,
                 };
-                self.plan(definition, Some(prior), &after)
+                let planned = self.plan(definition, Some(prior), &after);
+                if let Ok((_, planned)) = &planned {
+                    drifted = self.drifted(name, found.attributes, planned);
+                }
+                planned
             }
             Ok(None) => {
                 return Ok(Weighed {
@@ -199,7 +212,7 @@ impl Walk<'_> {
             }
         }
         self.note_secrets(definition, &after, &mut weighed);
-        weighed.changes = self.changes(type_name, &kept, &changed, &before, &after)?;
+        weighed.changes = self.changes(type_name, &kept, &changed, (before, after), drifted)?;
         weighed.properties = changed.into_iter().collect();
         Ok(weighed)
     }
@@ -227,7 +240,7 @@ impl Walk<'_> {
         match Handle::current().block_on(provider.plan(request)) {
             Ok(plan) => Ok((plan.action, plan.attributes)),
             Err(failure) => {
-                let mut secrets = texts_at(&after.properties.clone().into(), &after.sensitive);
+                let mut secrets = Secrets::at(&after.properties, &after.sensitive).texts;
                 secrets.extend(configured.secrets);
                 Err(masked(failure.message, &secrets))
             }
@@ -279,8 +292,8 @@ impl Walk<'_> {
         type_name: &str,
         kept: &[u8],
         changed: &BTreeSet<String>,
-        before: &Values,
-        after: &PartlyEvaluated,
+        (mut before, mut after): (Values, PartlyEvaluated),
+        drifted: Vec<Drifted>,
     ) -> Result<Vec<v1::PropertyChange>, Refused> {
         let made_from = evaluate(kept, &self.values())?;
         // Where a value came from that nobody offers any more can't be told: it may have been a secret.
@@ -289,7 +302,30 @@ impl Walk<'_> {
             at: secret.into_iter().flatten().cloned().collect(),
             schema: self.schema(type_name),
         };
-        Ok(change::values(changed, before, after, &masked, &self.room))
+        // A provider may have put a secret anywhere, and in another order.
+        for it in drifted.into_iter().filter(|_| masked.at.is_empty()) {
+            before.insert(it.name.clone(), it.found);
+            after.properties.insert(it.name, it.planned);
+        }
+        Ok(change::values(
+            changed, &before, &after, &masked, &self.room,
+        ))
+    }
+
+    /// The attributes that were found otherwise than they were last reported, and whose planned values are known.
+    fn drifted(&self, resource: &str, found: Values, planned: &Values) -> Vec<Drifted> {
+        let values = self.values();
+        let drifted = found.into_iter().filter_map(|(name, found)| {
+            let planned = planned.get(&name).filter(|it| **it != found)?.clone();
+            let reported = values.attribute(resource, &name)?;
+            let drifted = Drifted {
+                name,
+                found,
+                planned,
+            };
+            (reported.value != drifted.found && !reported.sensitive).then_some(drifted)
+        });
+        drifted.collect()
     }
 
     fn weigh_new(

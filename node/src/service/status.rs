@@ -47,6 +47,7 @@ pub(crate) fn refused(refused: Refused) -> Status {
         Refused::NoMemory { .. } => status(Code::ResourceExhausted, "no_memory", &message),
         Refused::Rejected(rejection) => rejected(&rejection),
         Refused::PlanStale { .. } => status(Code::FailedPrecondition, "plan_stale", &message),
+        Refused::Unplanned { .. } => status(Code::FailedPrecondition, "plan_unknown", &message),
         Refused::Protected { .. } => {
             status(Code::FailedPrecondition, "resource_protected", &message)
         }

@@ -42,7 +42,7 @@ pub(crate) use difference::tests::resource;
 pub(crate) use import::imports;
 pub use memory::{Claim, Pool};
 pub(crate) use metadata::metadata;
-pub use plan::{plan_id, replacing};
+pub use plan::{plan_id, with_effects};
 pub use prepare::{Compiler, Prepared, Validated};
 pub use questions::{Answers, Checkers, Questions};
 pub(crate) use reading::{PAGE, each_desired};

@@ -1,10 +1,13 @@
-//! The name of a plan: the digest of a base, the difference to it, and what would be replaced. Whoever computes the same,
+//! The name of a plan: the digest of a base, the difference to it, and what providers would do. Whoever computes the same,
 //! computes the same name. Pure.
 
+use anneal_proto::v1;
+use anneal_provider::is_hosted;
 use anneal_statemachine::{
     command::{Change, ChangeStack, Command, CommandKind, Difference, Stamp},
     id::{RequestId, Revision},
 };
+use prost::Message as _;
 
 use super::prepare::Prepared;
 use crate::codec;
@@ -44,18 +47,24 @@ pub fn plan_id(namespace: &str, name: &str, prepared: &Prepared) -> String {
     shortened(&hasher)
 }
 
-/// The id of a plan that replaces objects. Whether an object can be changed in place is for its provider to say, and that may
-/// change though the declaration and the stack do not: a plan that replaces more than was shown has another id.
-pub fn replacing<'a>(plan_id: String, replaced: impl Iterator<Item = &'a str>) -> String {
-    let mut replaced = replaced.peekable();
-    if replaced.peek().is_none() {
+/// The id of a plan with what providers have said of it, which may change though the declaration and the stack do not: which objects
+/// are replaced, and all that is done to those of Terraform's providers, which plan from what they find.
+pub fn with_effects(plan_id: String, resources: &[v1::PreviewResource]) -> String {
+    let counts = |it: &&v1::PreviewResource| {
+        it.action == "replace" || (it.action != "unchanged" && is_hosted(&it.r#type))
+    };
+    let mut effects = resources.iter().filter(counts).peekable();
+    if effects.peek().is_none() {
         return plan_id;
     }
     let mut hasher = blake3::Hasher::new();
     hasher.update(plan_id.as_bytes());
-    for name in replaced {
-        hasher.update(&name.len().to_le_bytes());
-        hasher.update(name.as_bytes());
+    for resource in effects {
+        let effect = match is_hosted(&resource.r#type) {
+            true => resource.encode_length_delimited_to_vec(),
+            false => resource.name.encode_length_delimited_to_vec(),
+        };
+        hasher.update(&effect);
     }
     shortened(&hasher)
 }
@@ -100,7 +109,15 @@ mod tests {
 
     #[test]
     fn what_is_replaced_belongs_to_the_plan() {
-        let plan = |replaced: &[&str]| replacing("plan".to_owned(), replaced.iter().copied());
+        let plan = |replaced: &[&str]| {
+            let replaced = replaced.iter().map(|name| v1::PreviewResource {
+                name: (*name).to_owned(),
+                r#type: "Anneal::File".to_owned(),
+                action: "replace".to_owned(),
+                ..Default::default()
+            });
+            with_effects("plan".to_owned(), &replaced.collect::<Vec<_>>())
+        };
         assert_eq!(plan(&[]), "plan");
         assert_ne!(plan(&["a"]), plan(&["b"]));
         assert_ne!(plan(&["a", "b"]), plan(&["ab"]));

@@ -143,6 +143,14 @@ pub enum Refused {
         /// What it would be.
         now: String,
     },
+    /// Nobody can tell whether what would be done is the plan that was shown.
+    #[error("the plan can't be checked, since the provider of {name} can't plan it now: {why}")]
+    Unplanned {
+        /// The resource.
+        name: String,
+        /// In the provider's words.
+        why: String,
+    },
     /// It would replace what must not be replaced.
     #[error("resource {name} is protected, and this would replace it: {because}")]
     Protected {

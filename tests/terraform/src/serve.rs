@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anneal_terraform::wire::{
-    Empty, ListResourceRequest, PrepareProviderConfigResponse, StdioData, StopResponse,
-    ValidateProviderConfigRequest, ValidateProviderConfigResponse,
+    DiagnosticsResponse, Empty, ListResourceRequest, PrepareProviderConfigResponse, StdioData,
+    StopResponse, ValidateConfigRequest, ValidateProviderConfigRequest,
+    ValidateProviderConfigResponse,
 };
 use axum::Router;
 use axum::body::Body;
@@ -123,6 +124,11 @@ async fn answer(
             call!(request, async |Empty {}| identity_schemas())
         }
         "ListResource" => list(provider, request).await,
+        "ValidateDataSourceConfig" | "ValidateDataResourceConfig" => {
+            call!(request, async |_: ValidateConfigRequest| {
+                DiagnosticsResponse::default()
+            })
+        }
         "ReadDataSource" => call!(request, async |asked| provider.read_data(asked).await),
         "Stop" | "StopProvider" => call!(request, async |Empty {}| StopResponse::default()),
         _ => Status::unimplemented(path).into_http(),

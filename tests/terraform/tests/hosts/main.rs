@@ -2,6 +2,7 @@
 
 mod calls;
 mod imports;
+mod previews;
 mod programs;
 mod replacing;
 mod stage;

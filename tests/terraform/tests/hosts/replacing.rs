@@ -135,24 +135,22 @@ fn a_value_that_a_built_in_successor_gives_again_replaces_nothing() {
 }
 
 #[test]
-fn a_plan_is_refused_after_drift_that_nobody_has_seen_and_that_would_replace() {
+fn a_protection_is_not_lifted_by_the_change_that_would_replace_its_object() {
     let stage = Stage::new(1, &[]);
-    let [_, _, net] = begin(&stage, "");
-    declare(&stage, "here", "");
-    edit(&stage, "name: net,", "name: net, value: 2,");
-    let preview = || {
-        let shown = stage.anneal().json(&["up", "stack.yaml", "--preview"]);
-        shown.expect("a preview")
-    };
-    let shown = preview();
-    let plan = shown["plan_id"].as_str().expect("a plan");
-    stage.delete_by_hand(&net);
+    begin(&stage, "protect: true,");
+    declare(&stage, "there", "");
+    let refused = stage.anneal().run(&["up", "stack.yaml"]);
+    assert!(refused.err.contains("box is protected"), "{}", refused.err);
+    assert_eq!(stage.deleted(), [""; 0]);
+}
 
-    let refused = stage.anneal().run(&["up", "stack.yaml", "--plan", plan]);
-    assert!(refused.err.contains("stale"), "{}", refused.err);
-    assert_eq!(stage.made().len(), 5);
-    let shown = preview().to_string();
-    assert!(shown.contains("it has vanished"), "{shown}");
+#[test]
+fn a_preview_knows_of_a_protection_that_comes_with_the_change() {
+    let stage = Stage::new(1, &[]);
+    begin(&stage, "");
+    declare(&stage, "there", "protect: true,");
+    let shown = stage.anneal().ok(&["up", "stack.yaml", "--preview"]).out;
+    assert!(shown.contains("would be refused"), "{shown}");
 }
 
 #[test]
@@ -173,6 +171,12 @@ fn a_preview_says_why_a_provider_has_no_plan() {
     let shown = stage.anneal().ok(&["up", "stack.yaml", "--preview"]).out;
     assert!(shown.contains("can't plan it"), "{shown}");
     assert!(shown.contains("the token is"), "{shown}");
+
+    let shown = stage.anneal().json(&["up", "stack.yaml", "--preview"]);
+    let shown = shown.expect("a preview");
+    let plan = shown["plan_id"].as_str().expect("a plan");
+    let refused = stage.anneal().run(&["up", "stack.yaml", "--plan", plan]);
+    assert!(refused.err.contains("can't be checked"), "{}", refused.err);
 }
 
 fn configure(stage: &Stage, more: &str) {

@@ -152,14 +152,14 @@ impl Stage {
         })
     }
 
-    /// Deletes a thing behind Anneal's back.
-    pub(crate) fn delete_by_hand(&self, id: &str) {
+    /// Does something behind Anneal's back: `remove` or `change`.
+    pub(crate) fn by_hand(&self, what: &str, thing: &Json) {
         anneal_provider::choose_tls();
-        let call = reqwest::Client::new().post(format!("{}/control/remove", self.url));
-        let call = call.body(serde_json::json!({ "id": id }).to_string());
+        let call = reqwest::Client::new().post(format!("{}/control/{what}", self.url));
+        let call = call.body(thing.to_string());
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
         let answer = runtime.block_on(async { call.send().await?.error_for_status() });
-        answer.expect("the cloud deletes it");
+        answer.expect("the cloud does it");
     }
 
     /// Things that were made in the cloud.
