@@ -28,8 +28,7 @@ use crate::cluster_id::when_made;
 use crate::codec;
 use crate::execute::config::Configured;
 use crate::execute::order::Surroundings;
-use crate::execute::secrets;
-use crate::execute::secrets::Secrets;
+use crate::execute::secrets::{self, Secrets};
 use crate::execute::values::{Produced, Stored, Values};
 use crate::lease::Engine;
 use crate::replica::{Replica, Rows};
@@ -285,7 +284,8 @@ impl Reader {
                         .retain(|it| it.path.top().is_some_and(is_said));
                 }
                 if !found.differences.is_empty() {
-                    let differences = self.masked(settled, &found.differences)?;
+                    let differences =
+                        self.masked(settled, &found.differences, configured.secrets)?;
                     return Ok(Outcome::Different(changed(&differences), differences));
                 }
                 // Sameness is only worth telling where a difference was told before.
@@ -339,13 +339,17 @@ impl Reader {
         &self,
         settled: &Settled,
         differences: &[PropertyDifference],
+        of_provider: Vec<String>,
     ) -> std::io::Result<Vec<Masked>> {
         let evaluated = self.evaluated(settled)?;
         let schema = self
             .surroundings
             .registry
             .schema(&settled.definition.type_name);
-        let secrets = evaluated.map(|it| Secrets::at(&it.properties, &it.sensitive));
+        let mut secrets = evaluated.map(|it| Secrets::at(&it.properties, &it.sensitive));
+        if let Some(secrets) = &mut secrets {
+            secrets.texts.extend(of_provider);
+        }
         Ok(masked(differences, secrets.as_ref(), schema))
     }
 

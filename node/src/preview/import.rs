@@ -69,11 +69,12 @@ pub(crate) async fn preview_import(
     };
     let question = refer::question(type_name, id, &wanted.properties, Prior::default());
     let read = tokio::time::timeout(READ_TIME, provider.read(&ctx, question)).await;
-    let hidden = secrets::Secrets::at(&wanted.properties, &wanted.sensitive);
+    let mut hidden = secrets::Secrets::at(&wanted.properties, &wanted.sensitive);
+    hidden.texts.extend(configured.secrets.iter().cloned());
     let failed = |message: String| v1::CheckReply {
         failures: vec![v1::CheckFailure {
             resource: resource.to_owned(),
-            message: secrets::masked(message, &[&*configured.secrets, &*hidden.texts].concat()),
+            message: secrets::masked(message, &hidden.texts),
         }],
         ..Default::default()
     };

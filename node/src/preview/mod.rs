@@ -3,6 +3,7 @@
 //!
 //! Knows nothing of proposals and of gRPC. Changes nothing.
 
+mod ahead;
 mod along;
 mod change;
 mod full;
@@ -33,7 +34,7 @@ use self::{
     full::Declared,
     left::Left,
     values::{Secret, StackValues},
-    walk::Walk,
+    walk::{Foreseen, Walk},
 };
 use anneal_template::Lookup;
 
@@ -127,8 +128,10 @@ pub async fn preview(
                 full::describe(&mut summary, &prepared, replica)?;
             }
             let declared = header.in_full.then(|| Declared::of(&prepared));
-            let (resources, _) = Walk::new(compiler, replica, prepared)?.resources()?;
-            summary.plan_id = with_effects(summary.plan_id, &resources);
+            let Foreseen {
+                resources, found, ..
+            } = Walk::new(compiler, replica, prepared)?.resources()?;
+            summary.plan_id = with_effects(summary.plan_id, &resources, &found);
             let resources = match declared {
                 Some(declared) => declared.complete(compiler, replica, resources)?,
                 None => resources,
@@ -169,8 +172,11 @@ pub(crate) fn plan_now(
     let header = &received.header;
     let plan_id = plan_id(&header.namespace, &header.name, prepared);
     let whole = only(prepared, prepared.difference.clone());
-    let (resources, unplanned) = Walk::new(compiler, replica, whole)?.resources()?;
-    unplanned.map_or_else(|| Ok(with_effects(plan_id, &resources)), Err)
+    let foreseen = Walk::new(compiler, replica, whole)?.resources()?;
+    match foreseen.unplanned {
+        Some(refused) => Err(refused),
+        None => Ok(with_effects(plan_id, &foreseen.resources, &foreseen.found)),
+    }
 }
 
 /// The resources that a submission sets anew and must not replace: those that are protected now, or whose stack is.

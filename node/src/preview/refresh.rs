@@ -3,18 +3,20 @@
 
 use std::{cell::RefCell, collections::HashMap};
 
-use anneal_provider::{Made, Observed, Prior, ReadRequest, is_hosted};
+use anneal_provider::{Made, Observed, Prior, ReadRequest, Values, is_hosted};
 use anneal_statemachine::{
     command::Definition,
     id::{InstanceId, Text},
     row::InstanceRow,
 };
+use anneal_template::Lookup as _;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
+use serde_json::Value as Json;
 use tokio::runtime::Handle;
 
 use super::{looking::AT_A_TIME, walk::Walk};
-use crate::submit::Refused;
+use crate::{execute::secrets::carries, submit::Refused};
 
 /// An object as it is now, or why it can't be read. `None`: it has vanished. Of one that is not read, only the provider's own bytes
 /// are known.
@@ -22,6 +24,13 @@ type Read = Result<Option<Made>, String>;
 
 /// Each object is read once, however often its resource is weighed.
 pub(super) type Refreshed = RefCell<HashMap<InstanceId, Read>>;
+
+/// An attribute that somebody has changed outside: its declared values would not tell what a change does to it.
+pub(super) struct Drifted {
+    pub(super) name: String,
+    pub(super) found: Json,
+    pub(super) planned: Json,
+}
 
 impl Walk<'_> {
     /// Reads ahead, many at a time, the objects of those resources whose definitions change. Blocks.
@@ -62,6 +71,40 @@ impl Walk<'_> {
         let read = Handle::current().block_on(self.read(name, definition, row, private));
         refreshed.borrow_mut().insert(id, read.clone());
         Ok(read)
+    }
+
+    /// The attributes that were found otherwise than they were last reported, as far as their planned values are known and neither
+    /// has a secret of the provider's configuration: of that in the body that the object was made from, or of that in the definition.
+    ///
+    /// # Errors
+    /// If rows can't be read.
+    pub(super) fn drifted(
+        &self,
+        resource: &str,
+        (made_from, definition): (&[u8], &Definition),
+        found: &Values,
+        planned: &Values,
+    ) -> Result<Vec<Drifted>, Refused> {
+        if found.is_empty() {
+            return Ok(Vec::new());
+        }
+        let Some(before) = self.configured_before(&definition.type_name, made_from)? else {
+            return Ok(Vec::new());
+        };
+        let secrets = [before.secrets, self.configured(definition).secrets].concat();
+        let values = self.values();
+        let drifted = found.iter().filter_map(|(name, found)| {
+            let planned = planned.get(name).filter(|it| *it != found)?;
+            let reported = values.attribute(resource, name)?;
+            let is_secret =
+                reported.sensitive || [found, planned].iter().any(|it| carries(it, &secrets));
+            (reported.value != *found && !is_secret).then(|| Drifted {
+                name: name.clone(),
+                found: found.clone(),
+                planned: planned.clone(),
+            })
+        });
+        Ok(drifted.collect())
     }
 
     async fn read(

@@ -11,14 +11,16 @@ use anneal_proto::v1;
 use anneal_provider::{Made, Provider, Registry, TypeSchema, Values, is_hosted};
 use anneal_statemachine::{
     command::{Definition, DeletionPolicy, Policy, Reference},
-    id::{InstanceId, Text},
+    digest::Digest,
+    id::{InstanceId, StackId, Text},
     row::{InstanceRow, Observed},
     view::Phase,
 };
-use anneal_template::{Known, Lookup, ParameterValues};
+use anneal_template::{Lookup, ParameterValues};
 use bytes::Bytes;
 
 use super::{
+    ahead::Ahead,
     change::VALUES_BYTES,
     protected_among,
     refresh::Refreshed,
@@ -37,6 +39,16 @@ use crate::{
 const WEIGHED_AGAIN: u32 = 3;
 
 const ON_HOLD: &str = "it is on hold until a person decides: anneal resource resolve";
+
+/// What a walk comes to.
+pub(super) struct Foreseen {
+    /// In the order of names.
+    pub(super) resources: Vec<v1::PreviewResource>,
+    /// Digests of the values that would be changed in objects of Terraform's providers.
+    pub(super) found: Vec<Digest>,
+    /// Why no plan of this can be applied: a provider has given none.
+    pub(super) unplanned: Option<Refused>,
+}
 
 pub(super) struct Walk<'a> {
     registry: &'a Registry,
@@ -134,7 +146,7 @@ impl<'a> Walk<'a> {
     }
 
     /// What would become of a resource, if it has been weighed.
-    pub(super) fn weighed(&self, name: &Text) -> Option<&(Weighed, Text)> {
+    pub(super) fn weighed(&self, name: &str) -> Option<&(Weighed, Text)> {
         self.weighed.get(name)
     }
 
@@ -143,10 +155,7 @@ impl<'a> Walk<'a> {
         let Some(definition) = self.stored(name)? else {
             return Ok(());
         };
-        let lookup = Ahead {
-            walk: self,
-            values: self.values(),
-        };
+        let lookup = Ahead::of(self);
         let mut weighed = match is_replaced {
             true => Weighed::plain("replace"),
             false => self.weigh(name, &definition, &self.there(name), &lookup)?,
@@ -172,6 +181,11 @@ impl<'a> Walk<'a> {
 
     pub(super) fn taken(&self, name: &Text) -> Option<&Result<Made, String>> {
         self.taken.get(name)
+    }
+
+    /// `None`: the stack is a new one.
+    pub(super) fn stack(&self) -> Option<StackId> {
+        self.base.as_ref().map(|now| now.id)
     }
 
     pub(super) fn replica(&self) -> &Replica {
@@ -207,10 +221,8 @@ impl<'a> Walk<'a> {
         Ok(())
     }
 
-    /// Every resource, in the order of names; and the refusal of a plan that has them, if a provider could not plan one.
-    pub(super) fn resources(
-        mut self,
-    ) -> Result<(Vec<v1::PreviewResource>, Option<Refused>), Refused> {
+    /// Weighs every resource.
+    pub(super) fn resources(mut self) -> Result<Foreseen, Refused> {
         self.follow()?;
         self.removals()?;
         self.unchanged()?;
@@ -219,6 +231,11 @@ impl<'a> Walk<'a> {
             let (name, why) = (name.to_string(), weighed.unplanned.clone()?);
             Some(Refused::Unplanned { name, why })
         });
+        let hosted = self
+            .weighed
+            .values()
+            .filter(|(_, type_name)| is_hosted(type_name));
+        let found = hosted.filter_map(|(weighed, _)| weighed.found).collect();
         let shown = |(name, (weighed, type_name)): (Text, (Weighed, Text))| v1::PreviewResource {
             name: name.to_string(),
             r#type: type_name.to_string(),
@@ -229,7 +246,11 @@ impl<'a> Walk<'a> {
             changes: weighed.changes,
             ..Default::default()
         };
-        Ok((self.weighed.into_iter().map(shown).collect(), unplanned))
+        Ok(Foreseen {
+            resources: self.weighed.into_iter().map(shown).collect(),
+            found,
+            unplanned,
+        })
     }
 
     /// The first of what is set that would be replaced, and why.
@@ -303,10 +324,7 @@ impl<'a> Walk<'a> {
                 None => return Ok(None),
             },
         };
-        let lookup = Ahead {
-            walk: self,
-            values: self.values(),
-        };
+        let lookup = Ahead::of(self);
         let mut weighed = self.weigh(name, definition, &there, &lookup)?;
         if weighed.unknown && weighed.because.is_empty() {
             weighed.because = self.not_known(&definition.references);
@@ -321,10 +339,7 @@ impl<'a> Walk<'a> {
 
     /// Which values are not known yet.
     fn not_known(&self, references: &[Reference]) -> String {
-        let lookup = Ahead {
-            walk: self,
-            values: self.values(),
-        };
+        let lookup = Ahead::of(self);
         let unknown = references.iter().filter(|reference| {
             let found = match &reference.attribute {
                 Some(attribute) => lookup.attribute(&reference.resource, attribute),
@@ -415,7 +430,7 @@ impl<'a> Walk<'a> {
     }
 
     /// The name under which the state knows what belongs to a resource.
-    fn stored_name<'n>(&'n self, name: &'n str) -> &'n str {
+    pub(super) fn stored_name<'n>(&'n self, name: &'n str) -> &'n str {
         self.names_before.get(name).map_or(name, |before| before)
     }
 
@@ -509,60 +524,24 @@ impl<'a> Walk<'a> {
         configured.unwrap_or_default()
     }
 
+    /// The same of a body, with the parameters that the stack has so far. `None`: its secrets are not among them.
+    pub(super) fn configured_before(
+        &self,
+        type_name: &str,
+        body: &[u8],
+    ) -> Result<Option<Configured>, Refused> {
+        let parameters = self.base.as_ref().and_then(|now| now.parameters);
+        let rows = self.replica.rows();
+        Configured::read(&rows.newest(), self.schema(type_name), body, parameters)
+            .map_err(Refused::storage)
+    }
+
     pub(super) fn values(&self) -> StackValues<'_> {
         StackValues {
             replica: self.replica,
             registry: self.registry,
-            stack: self.base.as_ref().map(|now| now.id).unwrap_or_default(),
+            stack: self.stack().unwrap_or_default(),
             secret: Secret::Any,
-        }
-    }
-}
-
-/// Values as they will be, as far as they are known by now.
-struct Ahead<'a> {
-    walk: &'a Walk<'a>,
-    values: StackValues<'a>,
-}
-
-impl Ahead<'_> {
-    /// `Some(None)`: it changes, and to what is not known yet.
-    fn changing(&self, resource: &str, attribute: Option<&str>) -> Option<Option<Known>> {
-        let (weighed, _) = self.walk.weighed.get(resource)?;
-        let attributes = weighed.attributes.as_ref()?;
-        let is_replaced = matches!(weighed.action, "create" | "replace");
-        Some(match attribute {
-            None if weighed.reference_id.is_some() => weighed.reference_id.clone(),
-            // An update in place keeps its id.
-            None if !is_replaced => return None,
-            None => None,
-            Some(name) => attributes.get(name).map(|value| Known {
-                value: value.clone(),
-                sensitive: weighed.secret_attributes.contains(name),
-            }),
-        })
-    }
-}
-
-impl Lookup for Ahead<'_> {
-    fn stack_id(&self) -> Option<String> {
-        self.walk.base.as_ref().map(|now| now.id.to_string())
-    }
-
-    fn reference_id(&self, resource: &str) -> Option<Known> {
-        match self.changing(resource, None) {
-            Some(found) => found,
-            None => self.values.reference_id(self.walk.stored_name(resource)),
-        }
-    }
-
-    fn attribute(&self, resource: &str, attribute: &str) -> Option<Known> {
-        match self.changing(resource, Some(attribute)) {
-            Some(found) => found,
-            None => {
-                let stored = self.walk.stored_name(resource);
-                self.values.attribute(stored, attribute)
-            }
         }
     }
 }

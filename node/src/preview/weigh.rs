@@ -9,21 +9,25 @@ use anneal_provider::{
 };
 use anneal_statemachine::{
     command::Definition,
+    digest::{Digest, value_digest},
     id::{InstanceId, Text},
     row::{InstanceRow, Observed},
 };
 use anneal_template::{
     Known, Lookup, PartlyEvaluated, evaluate_partial, external_id as stands_for,
 };
-use serde_json::Value as Json;
 use tokio::runtime::Handle;
 
 use super::{
     change::{self, Masked},
+    refresh::Drifted,
     walk::Walk,
 };
 use crate::{
-    execute::secrets::{Secrets, masked},
+    execute::{
+        secrets::{Secrets, masked},
+        values::canonical,
+    },
     submit::{Refused, property_path},
 };
 
@@ -44,13 +48,8 @@ pub(super) struct Weighed {
     pub(super) reference_id: Option<Known>,
     /// Why the provider has given no plan, of a type of which nothing else can tell.
     pub(super) unplanned: Option<String>,
-}
-
-/// An attribute that somebody has changed outside: its declared values would not tell what a change does to it.
-struct Drifted {
-    name: String,
-    found: Json,
-    planned: Json,
+    /// The digest of the values that were found in those properties, also of those that are not shown.
+    pub(super) found: Option<Digest>,
 }
 
 /// What there is of a resource.
@@ -159,7 +158,7 @@ impl Walk<'_> {
                 ..self.replacing(definition)
             });
         }
-        let mut drifted = Vec::new();
+        let (mut attributes, mut drifted) = (Values::new(), Vec::new());
         let planned = match self.refresh(name, definition, (*instance, row))? {
             Ok(Some(found)) => {
                 let prior = Prior {
@@ -170,8 +169,10 @@ impl Walk<'_> {
                 };
                 let planned = self.plan(definition, Some(prior), &after);
                 if let Ok((_, planned)) = &planned {
-                    drifted = self.drifted(name, found.attributes, planned);
+                    drifted =
+                        self.drifted(name, (&kept, definition), &found.attributes, planned)?;
                 }
+                attributes = found.attributes;
                 planned
             }
             Ok(None) => {
@@ -213,6 +214,8 @@ impl Walk<'_> {
         }
         self.note_secrets(definition, &after, &mut weighed);
         weighed.changes = self.changes(type_name, &kept, &changed, (before, after), drifted)?;
+        attributes.retain(|name, _| changed.contains(name));
+        weighed.found = Some(value_digest(&canonical(&attributes.into())));
         weighed.properties = changed.into_iter().collect();
         Ok(weighed)
     }
@@ -310,22 +313,6 @@ impl Walk<'_> {
         Ok(change::values(
             changed, &before, &after, &masked, &self.room,
         ))
-    }
-
-    /// The attributes that were found otherwise than they were last reported, and whose planned values are known.
-    fn drifted(&self, resource: &str, found: Values, planned: &Values) -> Vec<Drifted> {
-        let values = self.values();
-        let drifted = found.into_iter().filter_map(|(name, found)| {
-            let planned = planned.get(&name).filter(|it| **it != found)?.clone();
-            let reported = values.attribute(resource, &name)?;
-            let drifted = Drifted {
-                name,
-                found,
-                planned,
-            };
-            (reported.value != drifted.found && !reported.sensitive).then_some(drifted)
-        });
-        drifted.collect()
     }
 
     fn weigh_new(

@@ -5,6 +5,7 @@ use anneal_proto::v1;
 use anneal_provider::is_hosted;
 use anneal_statemachine::{
     command::{Change, ChangeStack, Command, CommandKind, Difference, Stamp},
+    digest::Digest,
     id::{RequestId, Revision},
 };
 use prost::Message as _;
@@ -48,8 +49,12 @@ pub fn plan_id(namespace: &str, name: &str, prepared: &Prepared) -> String {
 }
 
 /// The id of a plan with what providers have said of it, which may change though the declaration and the stack do not: which objects
-/// are replaced, and all that is done to those of Terraform's providers, which plan from what they find.
-pub fn with_effects(plan_id: String, resources: &[v1::PreviewResource]) -> String {
+/// are replaced, and all that is done to those of Terraform's providers, which plan from what is `found`.
+pub fn with_effects(
+    plan_id: String,
+    resources: &[v1::PreviewResource],
+    found: &[Digest],
+) -> String {
     let counts = |it: &&v1::PreviewResource| {
         it.action == "replace" || (it.action != "unchanged" && is_hosted(&it.r#type))
     };
@@ -65,6 +70,9 @@ pub fn with_effects(plan_id: String, resources: &[v1::PreviewResource]) -> Strin
             false => resource.name.encode_length_delimited_to_vec(),
         };
         hasher.update(&effect);
+    }
+    for Digest(found) in found {
+        hasher.update(found);
     }
     shortened(&hasher)
 }
@@ -116,7 +124,7 @@ mod tests {
                 action: "replace".to_owned(),
                 ..Default::default()
             });
-            with_effects("plan".to_owned(), &replaced.collect::<Vec<_>>())
+            with_effects("plan".to_owned(), &replaced.collect::<Vec<_>>(), &[])
         };
         assert_eq!(plan(&[]), "plan");
         assert_ne!(plan(&["a"]), plan(&["b"]));

@@ -172,10 +172,8 @@ fn a_preview_says_why_a_provider_has_no_plan() {
     assert!(shown.contains("can't plan it"), "{shown}");
     assert!(shown.contains("the token is"), "{shown}");
 
-    let shown = stage.anneal().json(&["up", "stack.yaml", "--preview"]);
-    let shown = shown.expect("a preview");
-    let plan = shown["plan_id"].as_str().expect("a plan");
-    let refused = stage.anneal().run(&["up", "stack.yaml", "--plan", plan]);
+    let plan = stage.plan();
+    let refused = stage.anneal().run(&["up", "stack.yaml", "--plan", &plan]);
     assert!(refused.err.contains("can't be checked"), "{}", refused.err);
 }
 

@@ -152,6 +152,13 @@ impl Stage {
         })
     }
 
+    /// The id of the plan for `stack.yaml`.
+    pub(crate) fn plan(&self) -> String {
+        let shown = self.anneal().json(&["up", "stack.yaml", "--preview"]);
+        let shown = shown.expect("a preview");
+        shown["plan_id"].as_str().expect("a plan").to_owned()
+    }
+
     /// Does something behind Anneal's back: `remove` or `change`.
     pub(crate) fn by_hand(&self, what: &str, thing: &Json) {
         anneal_provider::choose_tls();
