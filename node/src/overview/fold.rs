@@ -10,15 +10,38 @@ use anneal_statemachine::id::{ResourceId, Text};
 /// So many nodes a person can take in.
 const NODES: usize = 120;
 
-/// Takes in the resources of a stack.
+/// Takes in the resources of a stack: first their names, then their types.
 pub(super) struct Folds {
     /// Each resource is a node.
     is_plain: bool,
     graph: Graph,
-    /// By type, and by the place in the template.
-    known: BTreeMap<Text, BTreeMap<String, u32>>,
+    /// Places in the template; of a plain graph, the names of resources.
+    places: Numbered,
+    types: Numbered,
+    /// By the numbers of place and type.
+    known: BTreeMap<(u32, u32), u32>,
     /// Of the resource at hand: one buffer for all of them.
     place: String,
+}
+
+/// Few texts that come again and again, each with a number.
+#[derive(Default)]
+struct Numbered {
+    texts: Vec<Text>,
+    numbers: BTreeMap<Text, u32>,
+}
+
+impl Numbered {
+    fn of(&mut self, text: &str) -> u32 {
+        if let Some(number) = self.numbers.get(text) {
+            return *number;
+        }
+        let number = u32::try_from(self.texts.len()).unwrap_or(u32::MAX);
+        let text = Text::from(text);
+        self.texts.push(text.clone());
+        self.numbers.insert(text, number);
+        number
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -48,8 +71,11 @@ impl Folds {
                 members: Vec::with_capacity(total),
                 ..Graph::default()
             },
+            places: Numbered::default(),
+            types: Numbered::default(),
             known: BTreeMap::new(),
-            place: String::new(),
+            // Some processors are slow to compare the empty text of a buffer that has no memory.
+            place: String::with_capacity(64),
         }
     }
 
@@ -58,18 +84,11 @@ impl Folds {
         self.is_plain
     }
 
-    pub(super) fn take(&mut self, id: ResourceId, name: &str, type_name: &Text) {
-        let at = match self.is_plain {
-            true => self.graph.add(name, type_name, false),
-            false => self.node_of(name, type_name),
-        };
-        self.graph.members.push((id, at));
-        if let Some(node) = self.graph.nodes.get_mut(at as usize) {
-            node.resources += 1;
+    /// The number of the place where a resource stands.
+    pub(super) fn place(&mut self, name: &str) -> u32 {
+        if self.is_plain {
+            return self.places.of(name);
         }
-    }
-
-    fn node_of(&mut self, name: &str, type_name: &Text) -> u32 {
         self.place.clear();
         for part in place_of(name) {
             if !self.place.is_empty() {
@@ -77,14 +96,25 @@ impl Folds {
             }
             self.place.push_str(part);
         }
-        let places = self.known.get(type_name);
-        if let Some(at) = places.and_then(|places| places.get(&self.place)) {
-            return *at;
+        self.places.of(&self.place)
+    }
+
+    /// The number of a type.
+    pub(super) fn of_type(&mut self, name: &str) -> u32 {
+        self.types.of(name)
+    }
+
+    /// Takes a resource in, by those two numbers.
+    pub(super) fn take(&mut self, id: ResourceId, place: u32, of_type: u32) {
+        let at = *self.known.entry((place, of_type)).or_insert_with(|| {
+            let name = &self.places.texts[place as usize];
+            let type_name = &self.types.texts[of_type as usize];
+            self.graph.add(name, type_name, !self.is_plain)
+        });
+        self.graph.members.push((id, at));
+        if let Some(node) = self.graph.nodes.get_mut(at as usize) {
+            node.resources += 1;
         }
-        let at = self.graph.add(&self.place, type_name, true);
-        let places = self.known.entry(type_name.clone()).or_default();
-        places.insert(self.place.clone(), at);
-        at
     }
 
     /// The nodes. If there are still too many, those of one type are one, and at last all that are left.
@@ -173,11 +203,16 @@ fn node_among(members: &[(ResourceId, u32)], id: ResourceId) -> Option<u32> {
 mod tests {
     use super::*;
 
+    fn take(folds: &mut Folds, id: u64, name: &str, type_name: &str) {
+        let (place, of_type) = (folds.place(name), folds.of_type(type_name));
+        folds.take(ResourceId(id), place, of_type);
+    }
+
     /// Resources by name and type, with ids from 1 on.
     fn folded(resources: &[(String, String)]) -> Graph {
         let mut folds = Folds::new(resources.len());
         for (id, (name, type_name)) in (1..).zip(resources) {
-            folds.take(ResourceId(id), name, &type_name.as_str().into());
+            take(&mut folds, id, name, type_name);
         }
         folds.fold()
     }
@@ -186,7 +221,7 @@ mod tests {
     fn a_small_stack_is_shown_as_it_is_whatever_its_ids() {
         let mut folds = Folds::new(3);
         for (id, name) in [(90, "dns"), (7, "net"), (9, "web")] {
-            folds.take(ResourceId(id), name, &"Type".into());
+            take(&mut folds, id, name, "Type");
         }
         let mut graph = folds.fold();
         graph.connect(0..10, |id| match id.0 {

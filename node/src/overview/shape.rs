@@ -134,15 +134,26 @@ fn fold(replica: &Replica, stack: StackId) -> Graph {
     if !folds.is_plain() {
         ids.sort_unstable();
     }
-    let (type_names, types) = types(replica, &ids);
-    for (ids, types) in ids.chunks(AT_ONCE).zip(types.chunks(AT_ONCE)) {
+    // Each with the number of its place, and beside its definition where it stands among these.
+    let mut shown: Vec<(ResourceId, u32)> = Vec::with_capacity(ids.len());
+    let mut definitions: Vec<(Digest, usize)> = Vec::with_capacity(ids.len());
+    for some in ids.chunks(AT_ONCE) {
         replica.read(|state| {
-            for (id, at) in ids.iter().zip(types) {
-                if let (Some(resource), Some(at)) = (state.glance(*id), at) {
-                    folds.take(*id, resource.name, &type_names[*at as usize]);
+            for id in some {
+                if let Some(resource) = state.glance(*id)
+                    && let Some(definition) = resource.phase.and(resource.definition())
+                {
+                    definitions.push((definition, shown.len()));
+                    shown.push((*id, folds.place(resource.name)));
                 }
             }
         });
+    }
+    let types = types(replica, definitions, &mut folds);
+    for ((id, place), of_type) in shown.into_iter().zip(types) {
+        if let Some(of_type) = of_type {
+            folds.take(id, place, of_type);
+        }
     }
     folds.fold()
 }
@@ -163,37 +174,29 @@ fn ids_by_name(replica: &Replica, stack: StackId) -> Vec<ResourceId> {
     }
 }
 
-/// The names of types, and for each resource the position of its own among them. `None`: it is not shown.
-fn types(replica: &Replica, ids: &[ResourceId]) -> (Vec<Text>, Vec<Option<u32>>) {
-    let mut definitions: Vec<(Digest, usize)> = Vec::with_capacity(ids.len());
-    for (some, first) in ids.chunks(AT_ONCE).zip((0..).step_by(AT_ONCE)) {
-        replica.read(|state| {
-            let definition = |(id, at): (&ResourceId, usize)| {
-                let resource = state.glance(*id)?;
-                Some((resource.phase.and(resource.definition())?, at))
-            };
-            definitions.extend(some.iter().zip(first..).filter_map(definition));
-        });
-    }
+/// The number of each definition's type, at the position that stands beside it. `None`: it has gone meanwhile.
+fn types(
+    replica: &Replica,
+    mut definitions: Vec<(Digest, usize)>,
+    folds: &mut Folds,
+) -> Vec<Option<u32>> {
+    let mut types = vec![None; definitions.len()];
     definitions.sort_unstable_by_key(|(digest, _)| {
         digest.0.first_chunk().copied().map(u64::from_be_bytes)
     });
-    let (mut names, mut types) = (Vec::new(), vec![None; ids.len()]);
-    let mut known: BTreeMap<Text, u32> = BTreeMap::new();
     for some in definitions.chunks(AT_ONCE) {
         replica.read(|state| {
+            // The state has one copy of each type's name: addresses are quicker to compare than texts.
+            let mut numbers = BTreeMap::new();
             let found = state.type_names(some.iter().map(|(digest, _)| *digest));
             for ((_, at), name) in some.iter().zip(found) {
-                types[*at] = name.map(|name| match known.get(name) {
-                    Some(position) => *position,
-                    None => {
-                        let position = u32::try_from(names.len()).unwrap_or(u32::MAX);
-                        names.push(name.clone());
-                        *known.entry(name.clone()).or_insert(position)
-                    }
+                types[*at] = name.map(|name| {
+                    *numbers
+                        .entry(name.as_ptr())
+                        .or_insert_with(|| folds.of_type(name))
                 });
             }
         });
     }
-    (names, types)
+    types
 }
