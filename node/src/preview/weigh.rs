@@ -181,7 +181,8 @@ impl Walk<'_> {
                     ..self.weigh_new(definition, false, lookup)?
                 });
             }
-            Err(why) => Err(why),
+            // The read may tell of a value that the object was made with.
+            Err(why) => Err(masked(why, &Secrets::at(&before, &after.sensitive).texts)),
         };
         let mut weighed = Weighed {
             unknown: !after.unknown.is_empty(),
