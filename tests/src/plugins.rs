@@ -37,6 +37,13 @@ impl Plugins {
         Ok(Self { dir })
     }
 
+    /// Whether the provider carries out a call: the file of one begins with `k` until it has the answer.
+    pub fn is_busy(&self) -> bool {
+        let calls = fs::read_dir(self.dir.path().join("host/terraform/calls"));
+        let mut calls = calls.into_iter().flatten().flatten();
+        calls.any(|call| fs::read(call.path()).is_ok_and(|kept| kept.starts_with(b"k")))
+    }
+
     /// By which members and commands find it.
     pub fn variables(&self) -> Variables {
         let variable = |name: &str, path: &str| {

@@ -222,7 +222,7 @@ pub(super) struct Run {
     pub(super) cloud: CloudProcess,
     pub(super) outside: Outside,
     /// Dropped after the members.
-    _plugins: Plugins,
+    pub(super) plugins: Plugins,
     pub(super) openstack: Beside,
     pub(super) client: Client,
     pub(super) stories: Stories,
@@ -325,7 +325,7 @@ impl Run {
             cluster,
             cloud,
             outside,
-            _plugins: plugins,
+            plugins,
             openstack,
             client,
             stories: Vec::new(),

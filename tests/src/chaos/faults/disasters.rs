@@ -1,18 +1,27 @@
 //! Disasters: more is lost than a cluster survives, and an operator has a new one begin with what is left. Each happens once, after
 //! everything else.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use tokio::time::sleep;
 
 use super::{
-    super::{era::Anew, record::now_ns, run::Run},
+    super::{
+        era::Anew,
+        record::now_ns,
+        run::{LOOK_EVERY, Run},
+    },
     Failure, Kind, Need, Seen,
 };
 use crate::{cloud::now_us, judge::Beginning};
 
 /// So long at least the load goes on after a backup, so that something is lost with the rest.
 const SINCE_BACKUP: Duration = Duration::from_secs(3);
+/// The provider gives a call up before that, however often the cloud fails it.
+const CALLS_END_WITHIN: Duration = Duration::from_secs(60);
+/// Looks in a row that have to find no call.
+const QUIET_LOOKS: u32 = 3;
 
 pub(super) fn kinds() -> Vec<Kind> {
     vec![
@@ -37,7 +46,7 @@ impl Run {
         let status = self.client_of(survivor)?.cluster_status(true).await;
         let status = status.map_err(|error| Failure::Product(error.to_string()))?;
         self.kill_now(survivor)?;
-        let at_us = now_us();
+        let at_us = self.nothing_is_left().await;
         let before = self.end_era().await?;
 
         let directory = self.cluster.members[survivor].data_dir().to_owned();
@@ -73,7 +82,7 @@ impl Run {
         for member in 0..self.cluster.members.len() {
             self.kill_now(member)?;
         }
-        let at_us = now_us();
+        let at_us = self.nothing_is_left().await;
         let before = self.end_era().await?;
 
         let fresh = self.cluster.dir().join(format!("restored-{at_us}"));
@@ -92,6 +101,19 @@ impl Run {
         Ok(format!(
             "all was lost, and a new cluster went on from a backup with index {index}"
         ))
+    }
+
+    /// Waits for the calls that the provider got from members before they were killed, and gives the time then. They outlive their
+    /// engines, and would be taken for calls of the next cluster.
+    async fn nothing_is_left(&self) -> u64 {
+        let began = Instant::now();
+        // One that is on its way has no file yet.
+        let mut quiet = 0;
+        while quiet < QUIET_LOOKS && began.elapsed() < CALLS_END_WITHIN {
+            sleep(LOOK_EVERY).await;
+            quiet = if self.plugins.is_busy() { 0 } else { quiet + 1 };
+        }
+        now_us()
     }
 
     /// Has a new cluster begin; what it says that it begins with.
