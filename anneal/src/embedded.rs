@@ -108,7 +108,7 @@ impl Embedded {
     pub(crate) fn begin_work(&self) {
         let config = self.member.as_ref().map(|it| &it.context().config);
         if let Some(after) = config.and_then(|config| config.assigns_after.as_ref()) {
-            // It may have begun already.
+            // `up` calls this twice, and the second call changes nothing.
             let _ = after.set(());
         }
     }

@@ -171,7 +171,7 @@ fn a_log_for_programs_has_nothing_but_json_whatever_is_filtered() {
         let mut member = started.expect("the binary starts");
         let mut first = String::new();
         let read = BufReader::new(member.stderr.take().expect("a pipe")).read_line(&mut first);
-        // It may have ended by itself.
+        // A member that was refused has ended by itself.
         let _ = member.kill();
         assert_eq!(member.wait_with_output().expect("it ends").stdout, b"");
         read.expect("a line");

@@ -15,20 +15,18 @@ use futures_util::{StreamExt as _, stream};
 use tokio::{sync::watch, time::sleep};
 
 use super::{
-    looking::looking,
+    looking::{AT_A_TIME, looking},
     values::{Secret, StackValues},
 };
 use crate::{
     execute::{
         config::{Configured, said},
-        secrets::{masked, texts_at},
+        secrets::{Secrets, masked},
     },
     replica::Replica,
     submit::{PAGE, Refused, Stored as _, Submitter, read_parameters},
 };
 
-/// Looks under way at a time.
-const AT_A_TIME: usize = 32;
 /// What is not found within this is looked for when it is made: a person waits for the preview.
 const FOUND_WITHIN: Duration = Duration::from_secs(20);
 
@@ -280,10 +278,7 @@ impl Sought {
             type_name: type_name.to_owned(),
             provider: Arc::clone(provider),
             host_bound: schema.is_host_bound(&known.properties),
-            secrets: texts_at(
-                &serde_json::Value::Object(known.properties.clone()),
-                &known.sensitive,
-            ),
+            secrets: Secrets::at(&known.properties, &known.sensitive).texts,
             properties: known.properties,
             configured: configured.unwrap_or_default(),
             elsewhere: None,

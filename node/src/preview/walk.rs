@@ -40,7 +40,7 @@ const WEIGHED_AGAIN: u32 = 3;
 
 const ON_HOLD: &str = "it is on hold until a person decides: anneal resource resolve";
 
-/// What a walk comes to.
+/// The outcome of a walk.
 pub(super) struct Foreseen {
     /// In the order of names.
     pub(super) resources: Vec<v1::PreviewResource>,

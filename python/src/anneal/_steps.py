@@ -209,7 +209,7 @@ class Step(Generic[Function]):
             if parameter.name == "ctx":
                 value: Any = ctx
             elif own := self.parameters.get(parameter.name):
-                # What the call has left out has the step's default, which it was done with, unless this function has its own.
+                # An argument that the call left out has the step's default, which it was done with, unless this function has its own.
                 default = next((it.default for it in (parameter, own) if it.default is not it.empty), None)
                 value = arguments.get(parameter.name, default)
             else:

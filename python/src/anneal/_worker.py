@@ -272,7 +272,7 @@ class Worker:
         )
         if isinstance(error, Retry) and error.after:
             failure.retry_after_ms = int(error.after * 1000)
-        # What the world can be asked, it is; but not whether a step that has refused is done all the same.
+        # The step's `read` tells whether it went through, unless the step itself has refused.
         has_refused = isinstance(error, Fail) and call.action == _CREATE
         failure.effect = _UNKNOWN if step and step.read and not has_refused else _NONE
         if half_made is not None and call.action == _CREATE:
