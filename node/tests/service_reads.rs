@@ -7,11 +7,14 @@ use std::time::Duration;
 use anneal_client::{
     Cursor, Ended, Error, From, Goal, Read, RequestId, ResourceName, StackName, WatchItem,
 };
+use anneal_proto::v1::{self, stacks_client::StacksClient};
 use anneal_statemachine::{
     command::{ActionResult, CommandKind, Done, ReportItem},
     id::{EngineRef, InstanceId, Revision, StackId, Token},
 };
 use service::{PATIENCE, World, template, up, values};
+use tokio_util::sync::CancellationToken;
+use tonic::Code;
 
 fn web() -> StackName {
     StackName::new("web")
@@ -636,4 +639,80 @@ async fn a_hub_is_shown_with_everything_that_requires_it() {
     let page = pages.next().await.unwrap().unwrap();
     assert_eq!(page[0].required_by, hub.required_by);
     assert_eq!(page[1].requires, ["hub"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stack_that_goes_while_it_is_read_is_there_whole_or_not_at_all() {
+    let world = World::new().await;
+    let address = format!("http://{}", world.member.address());
+    // Not our client, which would ask again.
+    let stacks = StacksClient::connect(address).await.unwrap();
+    let stop = CancellationToken::new();
+    let readers = (0..6).map(|number| {
+        let mut stacks = stacks.clone();
+        let stack = v1::StackRef {
+            name: "web".into(),
+            path: ["", "", "inside"][number % 3].into(),
+            ..Default::default()
+        };
+        let outputs = v1::OutputsRequest {
+            stack: Some(stack.clone()),
+            ..Default::default()
+        };
+        tokio::spawn(stop.clone().run_until_cancelled_owned(async move {
+            loop {
+                let found = match number % 3 {
+                    0 => stacks
+                        .outputs(outputs.clone())
+                        .await
+                        .map(|it| it.into_inner().outputs),
+                    _ => stacks
+                        .show(stack.clone())
+                        .await
+                        .map(|it| it.into_inner().outputs),
+                };
+                match found {
+                    Ok(outputs) => assert!(!stack.path.is_empty() || outputs.len() == 1),
+                    Err(status) => assert_eq!(status.code(), Code::NotFound, "{status}"),
+                }
+            }
+        }))
+    });
+    let readers: Vec<_> = readers.collect();
+    // Without resources it goes with the entry that deletes it.
+    let text = template(
+        "parameters: {size: {type: number, default: 1}}\noutputs: {size: {value: {get_param: size}}}",
+    );
+    for _ in 0..150 {
+        world.up("web", &text).await.unwrap();
+        let (id, name) = (RequestId::fresh(), web());
+        world.client.delete_stack(&id, &name, None).await.unwrap();
+    }
+    stop.cancel();
+    for reader in readers {
+        reader.await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn of_all_that_a_resource_waits_for_what_has_failed_is_followed() {
+    let world = World::new().await;
+    let body = "resources:
+  handle: {type: OS::Heat::WaitConditionHandle}
+  awaited: {type: OS::Heat::WaitCondition, properties: {handle: {get_resource: handle}, timeout: 3600}}
+  wrong: {type: Anneal::File, properties: {path: /dev/null/wrong, content: x}}
+  last: {type: OS::Heat::None, depends_on: [awaited, wrong]}
+";
+    world.up("web", &template(body)).await.unwrap();
+    let failed = async {
+        while world.show("web").await.counts.unwrap().failed == 0 {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, failed).await.unwrap();
+    let name = web();
+    let explained = world.client.explain(&name, Some("last"), Read::default());
+    let explained = explained.await.unwrap();
+    assert_eq!(explained.blockers, ["wrong", "awaited"]);
+    assert!(explained.reasons[1].starts_with("wrong: "), "{explained:?}");
 }

@@ -14,12 +14,8 @@ const FEW = 20;
 
 /** @typedef {import("./types.js").Stack} Stack */
 
-/**
- * One that has converged or is being deleted keeps that status, and only its reason tells.
- * @param {Stack} stack
- */
-export const isPaused = ({ status, reason }) =>
-  status === "paused" || reason.startsWith("the stack is paused");
+/** @param {Stack} stack */
+export const isPaused = ({ status, paused }) => paused || status === "paused";
 
 /**
  * @param {Stack} stack

@@ -1,12 +1,12 @@
-// Objects that are no longer as they were made, and are left so. They count as settled: only the member's reasons tell of them.
+// Objects that are no longer as they were made, and are left so. They count as settled.
 
 import { call } from "./api.js";
 
 /** @typedef {import("./types.js").Difference} Difference */
 /** @typedef {import("./types.js").Resource} Resource */
 
-/** Pages of resources that are looked through; of the others, the events tell. */
-const PAGES = 5;
+/** As many as a graph has boxes. The list of resources has all. */
+const SOUGHT = 120;
 
 /** JSON without white space, but for that in its texts. */
 const VALUE = String.raw`(?:"(?:[^"\\]|\\.)*"|[^" ])+?`;
@@ -15,16 +15,11 @@ const DIFFERENCE = new RegExp(
   "g",
 );
 
-/**
- * How many of its resources have drifted.
- * @param {{reason: string}} stack
- */
-export const driftsIn = ({ reason }) => Number(/(\d+) drifted, [^;]*$/.exec(reason)?.[1] ?? 0);
-
 /** @param {Resource} resource */
-export const hasDrifted = ({ phase, reason }) => phase === "settled" && /^(drifted|marked)\b/.test(reason);
+export const hasDrifted = ({ phase, drifted }) => drifted && phase === "settled";
 
 /**
+ * The cluster keeps them only as the text of an event, which the reason repeats.
  * @param {Resource} resource
  * @returns {Difference[]}
  */
@@ -39,16 +34,10 @@ export const differencesOf = ({ reason }) =>
  * @param {{namespace: string, name: string}} stack
  * @param {number} many there are
  * @param {AbortSignal} signal
+ * @returns {Promise<Resource[]>} the first of them
  */
 export async function findDrifted(stack, many, signal) {
-  /** @type {Resource[]} */
-  const found = [];
-  let page_token = "";
-  for (let page = 0; page < PAGES && found.length < many; page++) {
-    const reply = await call("Resources/List", { stack, brief: true, page_token }, signal);
-    found.push(...reply.resources.filter(hasDrifted));
-    page_token = reply.next_page_token;
-    if (!page_token) break;
-  }
-  return found;
+  if (many === 0) return [];
+  const request = { stack, brief: true, drifted: true, page_size: Math.min(many, SOUGHT) };
+  return (await call("Resources/List", request, signal)).resources.filter(hasDrifted);
 }

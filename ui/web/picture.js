@@ -2,7 +2,7 @@
 
 import { call } from "./api.js";
 import { el, put } from "./dom.js";
-import { driftsIn, findDrifted } from "./drift.js";
+import { findDrifted } from "./drift.js";
 import { graph, withNames } from "./graph.js";
 import { repeat } from "./live.js";
 import { refusal } from "./notice.js";
@@ -66,7 +66,7 @@ export function picture({ ref, stack, checked, signal }, place) {
     if (isDone) explained = null;
     const { failed, on_hold, in_flight } = now.counts;
     const isMoving = failed + on_hold === 0 && in_flight > 0 && now.status !== "paused";
-    const made = driftsIn(now) > 0 ? "Not all is as declared any more" : "All is as declared";
+    const made = now.drifted > 0 ? "Not all is as declared any more" : "All is as declared";
     const title = isDone ? made : isMoving ? "What happens now" : "Why it is not further";
     const reasons = isDone
       ? outputs(now)
@@ -135,15 +135,17 @@ export function picture({ ref, stack, checked, signal }, place) {
       drawnAt = Date.now();
       // The picture of a million resources takes the member a while.
       took = drawnAt - began;
+      // Of a large stack the member first gives the boxes that it has.
+      isDue ||= overview.revision < (stack()?.revision ?? 0);
       loading.textContent = "The stack declares no resources, and nothing is left of any.";
       loading.hidden = overview.nodes.length > 0;
       drawing.set(overview);
       draw();
     }
-    if (now && (hasDriftedAnew || driftsIn(now) !== drifts)) {
+    if (now && (hasDriftedAnew || now.drifted !== drifts)) {
       hasDriftedAnew = false;
-      drifted = await findDrifted(ref, driftsIn(now), signal);
-      drifts = driftsIn(now);
+      drifted = await findDrifted(ref, now.drifted, signal);
+      drifts = now.drifted;
       drawing.mark(drifted.map((it) => it.name));
       draw();
     }

@@ -183,6 +183,8 @@ function sides(shown, checked) {
         "td",
         {},
         is ? secret(is, secrets.has(property)) : absent(isKnown ? "no difference seen" : "not known"),
+        // Drift that is only reported leaves the attributes as they were.
+        is && hasDrifted(shown) ? absent(" before it drifted") : null,
       ),
     );
   };

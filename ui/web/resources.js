@@ -2,6 +2,7 @@
 
 import { call } from "./api.js";
 import { el, put } from "./dom.js";
+import { hasDrifted } from "./drift.js";
 import { repeat } from "./live.js";
 import { refusal } from "./notice.js";
 import { badge, PHASES } from "./phases.js";
@@ -15,6 +16,8 @@ import { name, number, plain } from "./words.js";
 const PAGE = 300;
 /** Between two readings while the stack changes: at least this, and so many times what the last one took. */
 const [PAUSE_MS, SHARE] = [1000, 5];
+/** No phase to the member, but people look for it among them. */
+const DRIFTED = "drifted";
 
 /**
  * @param {import("./stack.js").Context} context
@@ -54,7 +57,7 @@ export function resourcesView({ ref, signal }) {
     "select",
     { "aria-label": "Phase", change: () => ask({ phase: phases.value }) },
     el("option", { value: "" }, "All phases"),
-    ...PHASES.map((it) => el("option", { value: it }, plain(it))),
+    ...[...PHASES, DRIFTED].map((it) => el("option", { value: it }, plain(it))),
   );
   phases.value = asked.phase;
   const type = el("div", {});
@@ -80,7 +83,9 @@ export function resourcesView({ ref, signal }) {
       el(
         "span",
         { class: "status" },
-        badge(it.phase, it.action && it.phase === "in_flight" ? it.action : undefined),
+        hasDrifted(it)
+          ? badge(DRIFTED)
+          : badge(it.phase, it.action && it.phase === "in_flight" ? it.action : undefined),
       ),
       el("span", { class: "what" }, el("a", { href: toResource(ref, it.name) }, name(it.name))),
       el("span", { class: "kind" }, it.type),
@@ -129,7 +134,8 @@ export function resourcesView({ ref, signal }) {
           page_size: wanted - next.length,
           page_token: token,
           types: asked.type ? [asked.type] : [],
-          phases: asked.phase ? [asked.phase] : [],
+          phases: asked.phase && asked.phase !== DRIFTED ? [asked.phase] : [],
+          drifted: asked.phase === DRIFTED,
           name_contains: asked.q.trim(),
           place: asked.in,
         };

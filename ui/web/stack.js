@@ -4,7 +4,6 @@ import { call, CallError, change, Code, wordsOf } from "./api.js";
 import { actions, isPaused } from "./actions.js";
 import { changeView } from "./change.js";
 import { el, put } from "./dom.js";
-import { driftsIn } from "./drift.js";
 import { eventsView } from "./events_view.js";
 import { insist } from "./live.js";
 import { notice, refusal } from "./notice.js";
@@ -118,7 +117,7 @@ export function stackPage(first, signal) {
         title,
         badge(stack.status),
         stack.status !== "paused" && isPaused(stack) ? badge("paused") : null,
-        driftsIn(stack) > 0 ? badge("drifted", `${number(driftsIn(stack))} drifted`) : null,
+        stack.drifted > 0 ? badge("drifted", `${number(stack.drifted)} drifted`) : null,
         el("div", { class: "buttons", "data-key": "actions" }, ...actions(stack, check)),
       ),
       stack.description.trim()

@@ -3,7 +3,6 @@
 import { call } from "./api.js";
 import { authors } from "./authors.js";
 import { el, put } from "./dom.js";
-import { driftsIn } from "./drift.js";
 import { repeat } from "./live.js";
 import { refusal } from "./notice.js";
 import { badge, bar } from "./phases.js";
@@ -282,8 +281,8 @@ export function stacksPage(signal) {
  * Whether something in it does not go on by itself, though the rest may.
  * @param {Stack} stack
  */
-const needs = ({ status, stuck, counts, reason }) =>
-  status === "failed" || stuck || counts.failed + counts.on_hold + driftsIn({ reason }) > 0;
+const needs = ({ status, stuck, counts, drifted }) =>
+  status === "failed" || stuck || counts.failed + counts.on_hold + drifted > 0;
 
 /** @param {AuditEntry | undefined} change */
 const by = (change) => (change?.by ? [" by ", name(change.by, "by")] : []);

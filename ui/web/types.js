@@ -22,6 +22,8 @@
  * @property {number} created_ms
  * @property {number} updated_ms
  * @property {boolean} stuck
+ * @property {boolean} paused
+ * @property {number} drifted
  * @property {string} action
  * @property {string} action_status
  * @property {number} action_ms
@@ -60,6 +62,7 @@
  * @property {string} description
  * @property {string} declared_type
  * @property {boolean} nests
+ * @property {boolean} drifted
  * @property {string} properties_json
  */
 

@@ -62,11 +62,11 @@ const explainResource = (stack, resource, signal) =>
  */
 export function whyDrifted(stack, found, many) {
   const named = found.slice(0, NAMED).map((it) => reasonOf(stack, [it.name], "drifted", it.reason));
-  const events = el("a", { href: toStack(stack, "events") }, "the events");
+  const all = `${toStack(stack, "resources")}?phase=drifted`;
   return [
     named.length > 0 && el("ul", { class: "reasons" }, ...named),
     many > named.length &&
-      el("p", { class: "others" }, `Of all ${number(many)} that have drifted, `, events, " tell."),
+      el("p", { class: "others" }, el("a", { href: all }, `All ${number(many)} that have drifted`)),
   ];
 }
 

@@ -3,7 +3,7 @@
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
-    id::{InstanceId, ResourceId, StackId},
+    id::{InstanceId, ResourceId, StackId, Text},
     outcome::{Rejection, WaitReason},
     view::Phase,
 };
@@ -198,25 +198,25 @@ fn explain_resource(state: &StateMachine, id: ResourceId, now_ms: u64) -> Option
 }
 
 fn blockers(state: &StateMachine, id: ResourceId) -> Vec<String> {
-    let unsettled = |id: &&ResourceId| is_unsettled(state, **id);
-    let mut names: Vec<String> = state
-        .requires(id)
-        .iter()
-        .filter(unsettled)
-        .filter_map(|id| Some(state.resource(*id)?.name.to_string()))
-        .collect();
-    names.sort();
-    names.truncate(NAMED);
-    names
+    let mut all: Vec<_> = unsettled(state, id).collect();
+    all.sort_unstable();
+    let named = all.into_iter().take(NAMED);
+    named.map(|(_, name, _)| name.to_string()).collect()
 }
 
+/// The first of its blockers.
 fn unsettled_below(state: &StateMachine, id: ResourceId) -> Option<ResourceId> {
-    let requires = state.requires(id).iter().copied();
-    let mut unsettled = requires.filter(|id| is_unsettled(state, *id));
-    unsettled.next()
+    unsettled(state, id).min().map(|(.., id)| id)
 }
 
-fn is_unsettled(state: &StateMachine, id: ResourceId) -> bool {
-    let phase = state.resource(id).and_then(|view| view.phase);
-    phase.is_some_and(|phase| phase != Phase::Settled)
+/// What a resource requires and is not settled, each after its weight and name.
+fn unsettled(
+    state: &StateMachine,
+    id: ResourceId,
+) -> impl Iterator<Item = (u8, &Text, ResourceId)> {
+    state.requires(id).iter().filter_map(|id| {
+        let resource = state.glance(*id)?;
+        let phase = resource.phase.filter(|phase| *phase != Phase::Settled)?;
+        Some((weight(phase), resource.name, *id))
+    })
 }

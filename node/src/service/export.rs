@@ -17,7 +17,7 @@ use tokio::{sync::mpsc, task::spawn_blocking};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use super::{mask::shows_made, stack::end_word, status::refused, template::moved};
+use super::{mask::shows_made, stack::end_word, status::refused};
 use crate::{
     replica::Replica,
     submit::{
@@ -83,12 +83,12 @@ impl Writing {
         let row = self
             .replica
             .read(|state| Some(state.stack(self.stack)?.row.clone()));
-        let mut row = row.ok_or_else(moved)?;
+        let mut row = row.ok_or_else(Refused::stack_changed)?;
         self.revision = row.revision;
         if let Some(at) = self.at {
             let now = self.replica.stack(&row.namespace, &row.name);
             let now = now.filter(|now| now.revision == self.revision);
-            let then = then(&self.replica, &now.ok_or_else(moved)?, at)?;
+            let then = then(&self.replica, &now.ok_or_else(Refused::stack_changed)?, at)?;
             (row.head, row.parameters) = (then.head, then.parameters);
             self.then = Some(then);
         }
@@ -272,7 +272,7 @@ impl Writing {
             .read(|state| Some(state.stack(self.stack)?.row.revision));
         match now == Some(self.revision) {
             true => Ok(()),
-            false => Err(moved()),
+            false => Err(Refused::stack_changed()),
         }
     }
 

@@ -12,6 +12,7 @@ pub(super) struct Filter<'r> {
     /// In lower case.
     name_contains: String,
     place: &'r str,
+    drifted: bool,
 }
 
 impl<'r> Filter<'r> {
@@ -31,6 +32,7 @@ impl<'r> Filter<'r> {
             phases: request.phases.iter().map(phase).collect::<Result<_, _>>()?,
             name_contains: request.name_contains.to_lowercase(),
             place: &request.place,
+            drifted: request.drifted,
         })
     }
 
@@ -39,6 +41,7 @@ impl<'r> Filter<'r> {
         let (name, part) = (resource.name, &self.name_contains);
         let is_wanted = |type_name: &str| self.types.iter().any(|it| it == type_name);
         (self.phases.is_empty() || resource.phase.is_some_and(|it| self.phases.contains(&it)))
+            && (!self.drifted || resource.has_drifted())
             && (part.is_empty() || name.to_lowercase().contains(part))
             && (self.place.is_empty() || place_of(name).eq(self.place.split('/')))
             && (self.types.is_empty() || resource.type_name().is_some_and(|it| is_wanted(it)))

@@ -28,6 +28,7 @@ mod reads;
 mod resource;
 mod resources;
 mod restart;
+mod show;
 mod signals;
 mod stack;
 mod stacks;

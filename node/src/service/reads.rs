@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tonic::Status;
 
-use super::status::{unavailable, unreadable};
+use super::status::{is_stack_changed, unavailable, unreadable};
 use crate::{
     replica::{LeadershipView, ReadError, Replica},
     submit::Unavailable,
@@ -16,6 +16,8 @@ use crate::{
 const SURE_WITHIN: Duration = Duration::from_millis(1500);
 /// Asking around who is there, for the message, takes no longer.
 const ASKED_WITHIN: Duration = Duration::from_millis(400);
+/// Of a read whose stack keeps changing under it.
+const ATTEMPTS: u32 = 5;
 
 /// Makes sure that this member has everything that was decided before the call, unless told that it does not matter.
 ///
@@ -38,6 +40,20 @@ pub(crate) async fn begin(replica: &Replica, local: bool) -> Result<(), Status> 
             Err(outage(replica, &why).await)
         }
     }
+}
+
+/// The answer of a read that takes several steps. It begins again if its stack is changed or deleted between them: not every
+/// client would ask again, and Heat's take any error for the end of what they wait for.
+pub(super) async fn again_if_changed<T, Read: Future<Output = Result<T, Status>>>(
+    read: impl Fn() -> Read,
+) -> Result<T, Status> {
+    for _ in 1..ATTEMPTS {
+        match read().await {
+            Err(status) if is_stack_changed(&status) => {}
+            answer => return answer,
+        }
+    }
+    read().await
 }
 
 fn leaderless(replica: &Replica) -> bool {

@@ -132,6 +132,7 @@ pub(crate) fn see(state: &StateMachine, id: ResourceId, detail: Detail) -> Optio
         description: String::new(),
         declared_type: String::new(),
         properties_json: String::new(),
+        drifted: current.is_some_and(|current| current.row.drift.is_some()),
     };
     let (requires, required_by) = match detail.edges {
         false => Default::default(),

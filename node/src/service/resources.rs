@@ -5,21 +5,20 @@ use anneal_proto::v1::{
 };
 use anneal_statemachine::{
     command::CommandKind,
-    id::{InstanceId, StackId, Text},
+    id::{InstanceId, Text},
 };
 use prost::Message as _;
 use tonic::{Request, Response, Status};
 
 use super::{
     Api,
-    explain::no_resource,
     filter::Filter,
     forward::{Place, place},
     logs,
     mask::shows_made,
-    object::Object,
     operations,
-    resource::{Detail, Seen, declared_only, see},
+    reads::again_if_changed,
+    resource::{Detail, Seen, see},
     restart,
     stacks::{asked, on_leader},
     status::{refused, storage},
@@ -28,11 +27,8 @@ use super::{
 };
 use crate::{
     access::permit::permitted,
-    preview::{
-        given_properties, preview_import,
-        values::{Secret, StackValues},
-    },
-    submit::{Refused, Stored as _, imports},
+    preview::preview_import,
+    submit::{Refused, imports},
 };
 
 /// The type of commands.
@@ -59,7 +55,8 @@ impl Resources for Api {
             now_ms: self.replica.state_ms_now(),
         };
         if let Some(path) = &message.path {
-            return self.level(stack, path, &message, detail).map(Response::new);
+            let page = again_if_changed(|| async { self.level(stack, path, &message, detail) });
+            return page.await.map(Response::new);
         }
         let filter = Filter::of(&message)?;
         let limit = token::page_items(message.page_size);
@@ -128,41 +125,8 @@ impl Resources for Api {
         request: Request<v1::ResourceRef>,
     ) -> Result<Response<v1::Resource>, Status> {
         let message = permitted(request)?;
-        let stack = self.find(message.stack.as_ref()).await?;
-        let detail = Detail {
-            edges: true,
-            attributes: true,
-            show_secrets: message.stack.as_ref().is_some_and(shows_made),
-            now_ms: self.replica.state_ms_now(),
-        };
-        let resource = self.replica.read_then(
-            |state| see(state, state.resource_named(stack, &message.name)?, detail),
-            |seen, rows| {
-                let complete = |mut seen: Seen| {
-                    seen.add_difference(rows)?;
-                    seen.complete(&self.replica, rows, &self.registry, detail)
-                };
-                seen.map(complete).transpose()
-            },
-        );
-        let declared = || {
-            let name = &message.name;
-            self.replica.read(|state| declared_only(state, stack, name))
-        };
-        let resource = resource.map_err(storage)?.or_else(declared);
-        let mut resource = resource.ok_or_else(|| no_resource(&message.name))?;
-        let fragment = self.replica.read(|state| {
-            let desired = state.declared(stack, &message.name)?;
-            Some(desired.fragment)
-        });
-        if let Some(fragment) = fragment {
-            self.describe(fragment, &mut resource).map_err(refused)?;
-        }
-        if message.properties {
-            let properties = self.properties_of(stack, &message).map_err(refused)?;
-            resource.properties_json = properties.unwrap_or_default();
-        }
-        Ok(Response::new(resource))
+        let shown = again_if_changed(|| self.show_resource(&message));
+        shown.await.map(Response::new)
     }
 
     async fn retry(
@@ -294,31 +258,6 @@ impl Resources for Api {
 }
 
 impl Api {
-    /// What a resource is made from, or is to be, with secrets masked. `None`: nothing was made of it, or nothing is to be.
-    fn properties_of(
-        &self,
-        stack: StackId,
-        asked: &v1::ResourceRef,
-    ) -> Result<Option<String>, Refused> {
-        let digest = self.replica.read(|state| match asked.desired {
-            true => state.declared(stack, &asked.name)?.definition,
-            false => Some(Object::find(state, stack, &asked.name)??.definition),
-        });
-        let Some(digest) = digest else {
-            return Ok(None);
-        };
-        let values = StackValues {
-            replica: &self.replica,
-            registry: &self.registry,
-            stack,
-            secret: Secret::Any,
-        };
-        let definition = self.replica.definition(digest)?;
-        let schema = self.registry.schema(&definition.type_name);
-        let given = given_properties(&definition.body, schema, &values)?;
-        Ok(Some(serde_json::Value::Object(given).to_string()))
-    }
-
     /// The physical id that a verdict means: the given one, or the one that is known already.
     fn physical_id(
         &self,

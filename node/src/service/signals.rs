@@ -21,7 +21,7 @@ use super::{
     forward::{Place, place},
     mask::shows_made,
     outputs::Showing,
-    reads::begin,
+    reads::{again_if_changed, begin},
     stacks::{asked, on_leader},
     status::{refused, status, storage},
     submissions::changed,
@@ -215,7 +215,8 @@ impl Signals for Api {
             }
         };
         let in_clear = !message.token.is_empty() || message.stack.as_ref().is_some_and(shows_made);
-        let mut told = self.declared(stack, &resource, in_clear)?;
+        let declared = again_if_changed(|| async { self.declared(stack, &resource, in_clear) });
+        let mut told = declared.await?;
         let Some(instance) = instance else {
             return Ok(Response::new(v1::MetadataReply {
                 json: Value::Object(told).to_string(),

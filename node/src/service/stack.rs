@@ -58,6 +58,8 @@ pub(crate) fn see(state: &StateMachine, id: StackId, now_ms: u64) -> Option<Seen
         parameters: Vec::new(),
         members: Vec::new(),
         action_ms: view.row.last_action.map_or(0, |last| last.wall_ms),
+        paused: view.row.paused,
+        drifted: view.drifted as u64,
     };
     Some(Seen {
         stack,
@@ -66,18 +68,16 @@ pub(crate) fn see(state: &StateMachine, id: StackId, now_ms: u64) -> Option<Seen
 }
 
 /// Adds what stands in the head: description and outputs.
-pub(crate) fn complete(seen: Seen, showing: &Showing<'_>) -> v1::Stack {
+pub(crate) fn complete(seen: Seen, showing: &Showing<'_>) -> Result<v1::Stack, Refused> {
     let mut stack = seen.stack;
-    let Some(head) = seen
-        .head
-        .and_then(|digest| stored_head(showing.replica, digest).ok())
-    else {
-        return stack;
+    let Some(digest) = seen.head else {
+        return Ok(stack);
     };
+    let head = stored_head(showing.replica, digest)?;
     stack.outputs = showing.outputs(&head.outputs);
     stack.cloudformation = !head.written.is_empty();
     stack.description = head.description;
-    stack
+    Ok(stack)
 }
 
 /// What was last done to a stack, and how that stands. What is about to go back by itself has begun with that: whoever waits for

@@ -14,12 +14,9 @@ use tonic::{Request, Response, Status, Streaming};
 use super::{
     Api,
     forward::{Place, place},
-    history,
-    mask::shows_made,
-    operations,
+    history, operations,
     outputs::Showing,
-    reads::{begin, outage},
-    stack::{complete, parameters, see},
+    reads::{again_if_changed, begin, outage},
     status::{refused, status},
     submissions::changed,
 };
@@ -27,7 +24,7 @@ use crate::{
     access::permit::{Permit, permitted},
     observe::{Checked, NotChecked},
     preview::left_for,
-    submit::{Asked, Refused, Stored as _, author, namespace, request_id, stored_head},
+    submit::{Asked, Refused, Stored as _, author, namespace, request_id},
 };
 
 pub(crate) type Replies<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -321,31 +318,8 @@ impl Stacks for Api {
 
     async fn show(&self, request: Request<v1::StackRef>) -> Result<Response<v1::Stack>, Status> {
         let message = permitted(request)?;
-        let id = match self.find(Some(&message)).await {
-            Ok(id) => id,
-            Err(status) => {
-                let gone = operations::gone_stack(self, &message);
-                return gone.map(Response::new).ok_or(status);
-            }
-        };
-        let now_ms = self.replica.state_ms_now();
-        let seen = self.replica.read(|state| {
-            let values = state.stack(id)?.row.parameters;
-            Some((see(state, id, now_ms)?, values))
-        });
-        let (seen, values) = seen.ok_or_else(|| no_stack(&message.name))?;
-        if !message.path.is_empty() {
-            let shown = self.show_inside(seen.stack, &message).await;
-            return shown.map(Response::new);
-        }
-        let showing = self.showing(id, shows_made(&message));
-        let parameters = parameters(&showing, (seen.head, values), message.show_secrets);
-        let parameters = parameters.map_err(refused)?;
-        let stack = v1::Stack {
-            parameters,
-            ..complete(seen, &showing)
-        };
-        Ok(Response::new(stack))
+        let shown = again_if_changed(|| self.show_stack(&message));
+        shown.await.map(Response::new)
     }
 
     async fn list(
@@ -373,25 +347,8 @@ impl Stacks for Api {
         request: Request<v1::OutputsRequest>,
     ) -> Result<Response<v1::OutputsReply>, Status> {
         let message = permitted(request)?;
-        let id = self.find(message.stack.as_ref()).await?;
-        let show_secrets = message.stack.as_ref().is_some_and(shows_made);
-        let head = self.replica.read(|state| state.stack(id)?.row.head);
-        let outputs = match head {
-            Some(digest) => stored_head(&self.replica, digest).map_err(refused)?.outputs,
-            None => Vec::new(),
-        };
-        let unknown = message
-            .names
-            .iter()
-            .find(|name| outputs.iter().all(|output| output.name != **name));
-        if let Some(name) = unknown {
-            let text = format!("there is no output {name}");
-            return Err(status(tonic::Code::NotFound, "output_not_found", &text));
-        }
-        let showing = self.showing(id, show_secrets);
-        let wanted = |name: &String| message.names.is_empty() || message.names.contains(name);
-        let outputs = showing.outputs(outputs.iter().filter(|output| wanted(&output.name)));
-        Ok(Response::new(v1::OutputsReply { outputs }))
+        let shown = again_if_changed(|| self.show_outputs(&message));
+        shown.await.map(Response::new)
     }
 
     async fn graph(

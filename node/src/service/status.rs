@@ -7,7 +7,7 @@ use tonic::{Code, Status};
 
 use crate::{
     replica::{MembershipError, ReadError},
-    submit::{Refused, Unavailable, unsure},
+    submit::{Refused, STACK_CHANGED, Unavailable, unsure},
 };
 
 /// Details travel in a header; this many bytes of problems fit into what clients take.
@@ -27,6 +27,11 @@ pub(crate) fn status(code: Code, reason: &str, message: &str) -> Status {
 fn with_detail(code: Code, message: &str, detail: &v1::ErrorDetail) -> Status {
     let end = message.floor_char_boundary(MESSAGE_BYTES);
     Status::with_details(code, &message[..end], detail.encode_to_vec().into())
+}
+
+/// Whether a read has failed only because its stack was changed meanwhile.
+pub(super) fn is_stack_changed(status: &Status) -> bool {
+    v1::ErrorDetail::decode(status.details()).is_ok_and(|detail| detail.reason == STACK_CHANGED)
 }
 
 /// A refusal of a change.

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     replica::Replica,
-    submit::{Refused, Stored as _, Unavailable, read_fragment, stored_head},
+    submit::{Refused, Stored as _, read_fragment, stored_head},
 };
 
 /// Bytes of one chunk, but for the last.
@@ -87,8 +87,8 @@ impl Reading {
             .replica
             .read(|state| Some(state.stack(self.stack)?.row.revision));
         if revision != Some(self.revision) {
-            // What can't be read any more was of the old one.
-            return Err(moved());
+            // Nobody wants half of one revision and half of another.
+            return Err(Refused::stack_changed());
         }
         self.text = text.into();
         written
@@ -129,7 +129,7 @@ impl Reading {
             let row = state.stack(self.stack)?.row;
             Some((row.revision, row.head))
         });
-        let (revision, head) = now.ok_or_else(moved)?;
+        let (revision, head) = now.ok_or_else(Refused::stack_changed)?;
         self.revision = revision;
         let head = head.map(|digest| stored_head(&self.replica, digest));
         let head = head.transpose()?.unwrap_or_default();
@@ -151,13 +151,4 @@ impl Reading {
         self.names.extend(page.desired);
         self.after = page.last;
     }
-}
-
-/// Nobody wants half of one revision and half of another.
-pub(super) fn moved() -> Refused {
-    Refused::Unavailable(Unavailable {
-        reason: "stack_changed",
-        message: "the stack was changed while its template was read".to_owned(),
-        ..Unavailable::default()
-    })
 }

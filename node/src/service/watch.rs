@@ -428,7 +428,11 @@ impl Watching {
         };
         let ended = matches!(seen.stack.status.as_str(), "converged" | "failed");
         let stack = match ended {
-            true => complete(seen, &self.api.showing(id, false)),
+            true => match complete(seen, &self.api.showing(id, false)) {
+                // The change that has come between is told next.
+                Err(refusal) if refusal.is_overtaken() => return Ok(()),
+                stack => stack.map_err(refused)?,
+            },
             // Outputs are evaluated when there is something to see, not ten times a second.
             false => seen.stack,
         };

@@ -51,6 +51,7 @@ pub(crate) use receive::AUTHOR_LIMIT;
 pub use receive::{
     Received, Receiver, Text, author, check_name, is_by_cluster, namespace, request_id,
 };
+pub(crate) use refusal::STACK_CHANGED;
 pub(crate) use refusal::unsure;
 pub use refusal::{Invalid, Refused, TooLarge, Unavailable};
 pub use rollback::rollback_difference;

@@ -176,10 +176,32 @@ pub enum Refused {
     Internal(String),
 }
 
+/// The reason of [`Refused::stack_changed`].
+pub(crate) const STACK_CHANGED: &str = "stack_changed";
+
 impl Refused {
     /// Rows can't be read.
     pub fn storage(error: impl std::fmt::Display) -> Self {
         Self::Internal(format!("the stored state can't be read: {error}"))
+    }
+
+    /// A stack was changed or deleted between two reads that belong together. Asking again helps.
+    pub(crate) fn stack_changed() -> Self {
+        Self::Unavailable(Unavailable {
+            reason: STACK_CHANGED,
+            message: "the stack was changed while it was read".to_owned(),
+            ..Unavailable::default()
+        })
+    }
+
+    /// Somebody else's change came first: what was worked out is void.
+    pub(crate) fn is_overtaken(&self) -> bool {
+        use Rejection::{BaseMoved, StageIncomplete};
+        match self {
+            Self::Rejected(BaseMoved { .. } | StageIncomplete { .. }) => true,
+            Self::Unavailable(why) => why.reason == STACK_CHANGED,
+            _ => false,
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! The replica as the stored stacks that a submission reads. Each look-up holds the state for as long as it takes, and
 //! a page for some tenths of a millisecond.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, io};
 
 use anneal_statemachine::{
     StateMachine,
@@ -16,7 +16,7 @@ use super::{
     reading::{PAGE, Page, StackNow, Stored},
     refusal::Refused,
 };
-use crate::replica::Replica;
+use crate::replica::{Replica, Rows};
 
 impl Stored for Replica {
     fn stack(&self, namespace: &str, name: &str) -> Option<StackNow> {
@@ -121,20 +121,13 @@ impl Stored for Replica {
     }
 
     fn blob(&self, digest: Digest) -> Result<Bytes, Refused> {
-        let blob = self
-            .rows()
-            .newest()
-            .blob(digest)
-            .map_err(Refused::storage)?;
+        let blob = self.content(|state| state.has_blob(digest), |rows| rows.blob(digest))?;
         blob.ok_or_else(|| Refused::storage(format!("there is no blob {digest}")))
     }
 
     fn definition(&self, digest: Digest) -> Result<DefinitionRow, Refused> {
-        let row = self
-            .rows()
-            .newest()
-            .definition(digest)
-            .map_err(Refused::storage)?;
+        let is_kept = |state: &StateMachine| state.definition(digest).is_some();
+        let row = self.content(is_kept, |rows| rows.definition(digest))?;
         row.ok_or_else(|| Refused::storage(format!("there is no definition {digest}")))
     }
 
@@ -160,6 +153,22 @@ impl Stored for Replica {
 }
 
 impl Replica {
+    /// What a digest stands for that was read from memory some time ago. It lives only as long as something refers to it, so
+    /// its absence is a fault (`None`) only if memory still has it at the same moment.
+    fn content<T>(
+        &self,
+        is_kept: impl FnOnce(&StateMachine) -> bool,
+        read: impl Fn(&Rows<'_>) -> io::Result<Option<T>>,
+    ) -> Result<Option<T>, Refused> {
+        match read(&self.rows().newest()).map_err(Refused::storage)? {
+            None => self.read_then(is_kept, |is_kept, rows| match is_kept {
+                true => read(rows).map_err(Refused::storage),
+                false => Err(Refused::stack_changed()),
+            }),
+            found => Ok(found),
+        }
+    }
+
     /// Names that changes that wait to be taken in declare so. What is taken in meanwhile may be left out: it is among the
     /// resources then, so those are to be looked at afterwards.
     fn waiting(

@@ -133,7 +133,7 @@ impl Submitter {
         for _ in 0..ATTEMPTS {
             let before = self.replica.stack(&asked.namespace, &asked.name);
             match self.attempt(&asked, &received).await {
-                Err(refused) if !exactly && is_overtaken(&refused) => {}
+                Err(refused) if !exactly && refused.is_overtaken() => {}
                 Err(refused) if sure || matches!(refused, Refused::Unavailable(_)) => {
                     return Err(refused);
                 }
@@ -339,7 +339,7 @@ impl Submitter {
                 false => self.go_back(asked, now, to, changing, action).await,
             };
             match went_back {
-                Err(refused) if asked.base.is_none() && is_overtaken(&refused) => {}
+                Err(refused) if asked.base.is_none() && refused.is_overtaken() => {}
                 other => return other,
             }
         }
@@ -585,13 +585,4 @@ fn check_plan(shown: &str, now: String) -> Result<(), Refused> {
             now,
         }),
     }
-}
-
-/// Somebody else's change came first: what was worked out is void.
-pub(super) fn is_overtaken(refused: &Refused) -> bool {
-    use Rejection::{BaseMoved, StageIncomplete};
-    matches!(
-        refused,
-        Refused::Rejected(BaseMoved { .. } | StageIncomplete { .. })
-    )
 }

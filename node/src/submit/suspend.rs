@@ -16,7 +16,7 @@ use super::{
     reading::{StackNow, each_desired},
     refusal::Refused,
     rollback::{in_order, set_again},
-    submitter::{ATTEMPTS, Answer, Asked, Submitter, is_overtaken},
+    submitter::{ATTEMPTS, Answer, Asked, Submitter},
 };
 use crate::replica::Replica;
 
@@ -60,7 +60,7 @@ impl Submitter {
                 .await?;
             let proposed = self.propose(asked, Changing::Update(base), difference);
             match proposed.await {
-                Err(refused) if asked.base.is_none() && is_overtaken(&refused) => {}
+                Err(refused) if asked.base.is_none() && refused.is_overtaken() => {}
                 other => return other,
             }
         }

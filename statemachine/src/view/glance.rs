@@ -27,6 +27,12 @@ impl<'s> Glance<'s> {
         })
     }
 
+    /// Whether its object drifts, which is only told.
+    pub fn has_drifted(&self) -> bool {
+        let current = self.resource.current;
+        current.is_some_and(|id| self.state.instance(id).row.drift.is_some())
+    }
+
     /// Its type. Costs a search among all definitions.
     pub fn type_name(&self) -> Option<&'s Text> {
         Some(

@@ -78,8 +78,9 @@ async fn an_open_resource_is_followed_when_it_starts_goes_and_comes_back() {
 async fn drift_that_somebody_else_has_found_is_shown_beside_what_was_declared() {
     let stage = Stage::new(DESK).await;
     let browser = &stage.browser;
-    let page =
-        "resources: { page: { type: Anneal::File, properties: { path: DIR/page, content: one } } }";
+    let page = "resources:
+  other: { type: OS::Heat::None }
+  page: { type: Anneal::File, properties: { path: DIR/page, content: one } }";
     stage.declare("up site --drift report", page);
     // With the words by which the member joins differences.
     let other = "two\", is 3; /mode: 4";
@@ -90,8 +91,13 @@ async fn drift_that_somebody_else_has_found_is_shown_beside_what_was_declared() 
     browser.press("site").await;
     browser.sees("Not all is as declared").await;
     browser.lists(".box.is-drifted .name", &["page"]).await;
+    browser.press("Resources").await;
+    browser.lists(".rows .what", &["other", "page"]).await;
+    browser.choose("Phase", "drifted").await;
+    browser.lists(".rows .what", &["page"]).await;
     browser.press("page").await;
     browser.lists(".differs td", &["one", other]).await;
+    browser.sees_in(".sides", "before it drifted").await;
 
     stage.write("page", "three");
     browser.press("Check").await;
