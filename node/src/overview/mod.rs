@@ -1,12 +1,16 @@
 //! A picture of a stack that fits a screen, however large the stack is: resources that belong together are one node. Told again
 //! whenever it changes, as often as is cheap.
 //!
-//! `fold.rs` decides what is one node, `place.rs` where it stands; `shape.rs` keeps both, and `phases.rs` colours it. Knows nothing of gRPC.
+//! `fold.rs` decides what is one node, `place.rs` where it stands; `shape.rs` keeps both, and `phases.rs` colours it.
+//! `ahead.rs` finds the shapes of large stacks before anybody asks. Knows nothing of gRPC.
 
+mod ahead;
 mod fold;
 mod phases;
 mod place;
 mod shape;
+#[cfg(test)]
+mod tests;
 
 use std::{
     collections::HashMap,
@@ -16,7 +20,7 @@ use std::{
 
 use anneal_proto::v1;
 use anneal_statemachine::{id::StackId, view::Counts};
-use tokio::task::JoinError;
+use tokio::task::{JoinError, spawn_blocking};
 
 pub(crate) use self::fold::place_of;
 use self::shape::Shape;
@@ -28,13 +32,36 @@ const PAUSE: Duration = Duration::from_millis(250);
 const SHARE: u32 = 5;
 /// Pictures that are kept for the next one who asks.
 const KEPT: usize = 16;
+/// From so many resources on, finding a shape takes a part of a second that a person notices.
+const LARGE: u64 = 250_000;
 
 /// The newest pictures; clones share them.
-#[derive(Clone, Default)]
-pub(crate) struct Overviews(Arc<Mutex<HashMap<StackId, Place>>>);
+#[derive(Clone)]
+pub(crate) struct Overviews {
+    places: Arc<Mutex<HashMap<StackId, Place>>>,
+    /// Resources of a stack for whose shape nobody should have to wait.
+    large: u64,
+}
+
+impl Default for Overviews {
+    fn default() -> Self {
+        Self {
+            places: Arc::default(),
+            large: LARGE,
+        }
+    }
+}
 
 /// Where the picture of one stack is kept. Whoever draws holds it, and the others wait for what comes of that.
-type Place = Arc<tokio::sync::Mutex<Option<(Shape, Drawn)>>>;
+type Place = Arc<tokio::sync::Mutex<Kept>>;
+
+#[derive(Default)]
+struct Kept {
+    shape: Option<Shape>,
+    /// The shape was shown although it was outdated, so the next one who asks gets a new one.
+    has_stood_in: bool,
+    drawn: Option<Drawn>,
+}
 
 /// A picture.
 #[derive(Clone)]
@@ -50,6 +77,12 @@ impl Drawn {
     /// How long it is good enough.
     pub(crate) fn holds(&self) -> Duration {
         PAUSE.max(SHARE * self.took)
+    }
+
+    /// How many are in it.
+    fn resources(&self) -> u64 {
+        let counts = self.overview.nodes.iter().filter_map(|node| node.counts);
+        counts.map(|counts| counts.total).sum()
     }
 }
 
@@ -68,52 +101,70 @@ impl Overviews {
         let Some(index) = index else {
             return Ok(None);
         };
-        if let Some((_, drawn)) = &*place
+        if let Some(drawn) = &place.drawn
             && (drawn.at.elapsed() < drawn.holds() || drawn.index == index)
         {
             return Ok(Some(drawn.clone()));
         }
-        let replica = replica.clone();
+        let (replica, large) = (replica.clone(), self.large);
         // Others wait for this thread. Whoever asked may give up, and the next one finds what was drawn.
-        let drawn = tokio::task::spawn_blocking(move || {
-            let kept = place.take().map(|(shape, _)| shape);
-            *place = draw(&replica, stack, index, kept);
-            place.as_ref().map(|(_, drawn)| drawn.clone())
-        });
-        drawn.await
+        spawn_blocking(move || place.draw(&replica, stack, index, large)).await
     }
 
     fn place(&self, stack: StackId) -> Place {
-        let mut places = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
         if places.len() >= KEPT {
-            // Those that somebody looks at are held.
+            // Those that somebody looks at are held, and those of large stacks.
             places.retain(|_, place| Arc::strong_count(place) > 1);
         }
         Arc::clone(places.entry(stack).or_default())
     }
 }
 
-fn draw(
-    replica: &Replica,
-    stack: StackId,
-    index: u64,
-    kept: Option<Shape>,
-) -> Option<(Shape, Drawn)> {
-    let (index, shape) = match kept {
-        Some(shape) if !shape.is_outdated(replica, stack) => (index, shape),
-        // Under its own index, so that it is drawn again even if nothing else happens.
-        Some(shape) if shape.is_recent() => (shape.index, shape),
-        _ => (index, Shape::of(replica, stack)?),
-    };
+impl Kept {
+    /// `None`: the stack is gone.
+    fn draw(&mut self, replica: &Replica, stack: StackId, index: u64, large: u64) -> Option<Drawn> {
+        let total = replica.read(|state| Some(state.stack(stack)?.counts.total()))?;
+        let drawn = match &self.shape {
+            Some(shape) if !shape.is_outdated(replica, stack) => {
+                Some(colour(shape, replica, index))
+            }
+            // Under its own index, so that it is drawn again even if nothing else happens.
+            Some(shape) if shape.is_recent() => Some(colour(shape, replica, shape.index)),
+            // Nearly all of a large stack at once is better than all of it after a wait.
+            Some(shape) if total >= large && !self.has_stood_in => {
+                self.has_stood_in = true;
+                Some(colour(shape, replica, shape.index))
+                    .filter(|it| is_near(it.resources(), total))
+            }
+            _ => None,
+        };
+        self.drawn = drawn.or_else(|| Some(colour(self.fold(replica, stack)?, replica, index)));
+        self.drawn.clone()
+    }
+
+    /// Finds the shape anew. `None`: the stack is gone.
+    fn fold(&mut self, replica: &Replica, stack: StackId) -> Option<&Shape> {
+        *self = Self::default();
+        self.shape = Shape::of(replica, stack);
+        self.shape.as_ref()
+    }
+}
+
+fn colour(shape: &Shape, replica: &Replica, index: u64) -> Drawn {
     let began = Instant::now();
     let overview = Arc::new(shape.coloured(replica));
-    let drawn = Drawn {
+    Drawn {
         at: Instant::now(),
         took: began.elapsed(),
         index,
         overview,
-    };
-    Some((shape, drawn))
+    }
+}
+
+/// Whether so many resources can stand for all of a stack: nine in ten.
+fn is_near(some: u64, all: u64) -> bool {
+    some >= all - all / 10
 }
 
 /// The counts as the wire has them.

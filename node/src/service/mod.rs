@@ -112,6 +112,8 @@ pub fn mount(
         sessions: context.sessions.clone(),
         stop: context.stop.clone(),
     };
+    let ahead = api.overviews.clone().fold_ahead(api.replica.clone());
+    tokio::spawn(context.stop.clone().run_until_cancelled_owned(ahead));
     routes
         .add_service(StacksServer::new(api.clone()).max_decoding_message_size(MESSAGE_LIMIT))
         .add_service(ResourcesServer::new(api.clone()).max_decoding_message_size(MESSAGE_LIMIT))

@@ -92,7 +92,11 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     open("large", "first look")?;
     open("large", "second look")?;
     ground.converged("large", began)?;
-    open("large", "third look")
+    open("large", "third look")?;
+    let patch = json!({ "resources": { "added": { "type": TYPES[0] } } });
+    ground.put("patch.json", &patch.to_string())?;
+    ground.timed_to_end(&["stack", "patch", "large", "-f", "patch.json"])?;
+    open("large", "first look after a patch")
 }
 
 fn wait<T>(for_browser: impl Future<Output = T>) -> Result<T, String> {
