@@ -149,7 +149,11 @@ impl Call {
         }
         let nested = match stack.deleted_ms > 0 {
             true => None,
-            false => self.nested(stack.clone(), marked).await?,
+            false => match self.nested(stack.clone(), marked).await {
+                // It has gone just now.
+                Err(failure) if failure.status == StatusCode::NOT_FOUND => None,
+                nested => nested?,
+            },
         };
         let nested = match nested {
             None => self.nested_before(&stack, marked).await?,

@@ -212,9 +212,9 @@ async fn types(
 ) -> Result<BTreeMap<String, String>, Failure> {
     let mut types = BTreeMap::new();
     let mut open = vec![(stack.path.clone(), depth)];
-    let is_asked = call.query("resource_type").is_some() && stack.deleted_ms == 0;
+    let is_asked = call.query("resource_type").is_some();
     while let Some((path, depth)) = open.pop().filter(|_| is_asked) {
-        for resource in call.level_at(stack, &path, true).await? {
+        for resource in call.level_if_there(stack, &path).await?.unwrap_or_default() {
             if resource.nests && depth > 0 {
                 open.push((format!("{}/", resource.name), depth - 1));
             }

@@ -4,6 +4,7 @@
 use std::ops::Deref;
 
 use anneal_proto::v1;
+use axum::http::StatusCode;
 
 use crate::{
     call::Call,
@@ -230,6 +231,24 @@ impl Call {
             ..Default::default()
         };
         self.resources(stack, request).await
+    }
+
+    /// The same in brief; `None`: the stack has gone since it was found.
+    ///
+    /// # Errors
+    /// They may not be seen.
+    pub(crate) async fn level_if_there(
+        &self,
+        stack: &Stack,
+        path: &str,
+    ) -> Result<Option<Vec<v1::Resource>>, Failure> {
+        if stack.deleted_ms > 0 {
+            return Ok(None);
+        }
+        match self.level_at(stack, path, true).await {
+            Err(failure) if failure.status == StatusCode::NOT_FOUND => Ok(None),
+            resources => resources.map(Some),
+        }
     }
 
     /// All resources of a stack that a request asks for.

@@ -5,6 +5,7 @@ mod service;
 use std::time::Instant;
 
 use anneal_client::{NewToken, Read, ResourceName, StackName, v1};
+use futures_util::future::join_all;
 use serde_json::{Value, json};
 use service::{PATIENCE, World};
 
@@ -267,4 +268,72 @@ async fn a_config_is_told_whole_and_stays_while_it_is_deployed() {
         204
     );
     assert_eq!(call(&world, &delete_config, Value::Null).await.0, 204);
+}
+
+/// A group that an output and another resource refer to.
+fn with_a_group() -> Value {
+    json!({
+        "heat_template_version": "2021-04-16",
+        "resources": {
+            "group": {
+                "type": "OS::Heat::ResourceGroup",
+                "properties": { "count": 2, "resource_def": { "type": "OS::Heat::None" } },
+            },
+            "last": { "type": "OS::Heat::None", "depends_on": "group" },
+        },
+        "outputs": { "refs": { "value": { "get_attr": ["group", "refs"] } } },
+    })
+}
+
+#[tokio::test]
+async fn a_nested_stack_is_shown_while_the_whole_is_deleted() {
+    let world = World::new().await;
+    let held =
+        json!({ "resource_registry": { "resources": { "last": { "hooks": "pre-delete" } } } });
+    let body = json!({ "template": with_a_group(), "environment": held });
+    let path = make(&world, "shop", body, "CREATE_COMPLETE").await;
+    let (_, listed) = call(&world, "GET stacks?show_nested=true", Value::Null).await;
+    let [name, id] = ["stack_name", "id"].map(|key| listed["stacks"][1][key].as_str().unwrap());
+    call(&world, &format!("DELETE {path}"), Value::Null).await;
+    until(&world, &path, "DELETE_IN_PROGRESS").await;
+    for path in [
+        format!("stacks/{name}/{id}"),
+        format!("{path}/resources/group"),
+    ] {
+        let (status, shown) = call(&world, &format!("GET {path}"), Value::Null).await;
+        assert_eq!(status, 200, "{path}: {shown}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn whatever_is_asked_of_a_stack_that_goes_is_answered_or_not_found() {
+    let world = World::new().await;
+    for _ in 0..20 {
+        let body = json!({ "template": with_a_group() });
+        let path = make(&world, "shop", body, "CREATE_COMPLETE").await;
+        let (always, while_there): (&[u16], &[u16]) = (&[200], &[200, 404]);
+        let questions = [
+            (path.clone(), always),
+            ("stacks?show_nested=true".to_owned(), always),
+            (format!("{path}/events?nested_depth=2"), always),
+            (format!("{path}/resources?nested_depth=2"), while_there),
+            (format!("{path}/resources/group"), while_there),
+            (format!("{path}/template"), while_there),
+            (format!("{path}/export"), while_there),
+        ];
+        let ask = async |(path, answers): &(String, &[u16])| loop {
+            let (status, said) = call(&world, &format!("GET {path}"), Value::Null).await;
+            // A member that is kept from running for long can't be sure that it still leads.
+            let is_stalled = status == 503 && !said.to_string().contains("was changed");
+            assert!(answers.contains(&status) || is_stalled, "{path}: {said}");
+        };
+        let deleted = async {
+            call(&world, &format!("DELETE {path}"), Value::Null).await;
+            until(&world, &path, "DELETE_COMPLETE").await;
+        };
+        tokio::select! {
+            _ = join_all(questions.iter().map(ask)) => {}
+            () = deleted => {}
+        }
+    }
 }

@@ -653,6 +653,7 @@ async fn a_stack_that_goes_while_it_is_read_is_there_whole_or_not_at_all() {
         let stack = v1::StackRef {
             name: "web".into(),
             path: ["", "", "inside"][number % 3].into(),
+            local: true,
             ..Default::default()
         };
         let outputs = v1::OutputsRequest {

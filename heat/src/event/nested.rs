@@ -69,9 +69,6 @@ async fn ended(
     stack: &Stack,
     paths: Vec<String>,
 ) -> Result<BTreeSet<String>, Failure> {
-    if stack.deleted_ms > 0 {
-        return Ok(paths.into_iter().collect());
-    }
     let around = |path: &str| {
         let resource = path.trim_end_matches('/');
         let end = resource.rfind('/').map_or(0, |at| at + 1);
@@ -80,7 +77,9 @@ async fn ended(
     let levels: BTreeSet<String> = paths.iter().map(|path| around(path)).collect();
     let mut ended = BTreeSet::new();
     for level in levels {
-        let resources = call.level_at(stack, &level, true).await?;
+        let Some(resources) = call.level_if_there(stack, &level).await? else {
+            return Ok(paths.into_iter().collect());
+        };
         let resting = resources
             .iter()
             .filter(|it| matches!(&*it.phase, "settled" | "failed" | "on_hold"));

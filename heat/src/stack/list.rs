@@ -144,8 +144,7 @@ async fn with_nested(call: &Call, stacks: Vec<Stack>) -> Result<Vec<Stack>, Fail
     let mut all = Vec::new();
     let mut open: Vec<Stack> = stacks.into_iter().rev().collect();
     while let Some(stack) = open.pop() {
-        if stack.deleted_ms == 0 {
-            let resources = call.level(&stack, true).await?;
+        if let Some(resources) = call.level_if_there(&stack, &stack.path).await? {
             let nesting = resources.iter().filter(|resource| resource.nests);
             open.extend(nesting.map(|resource| stack.below(call.uids, resource)));
         }

@@ -5,7 +5,7 @@ use anneal_proto::v1;
 use anneal_template::{Limits, document};
 use axum::http::StatusCode;
 use serde_json::{Value, json};
-use tonic::{Status, Streaming};
+use tonic::{Code, Response, Status, Streaming};
 
 use super::{export, inner};
 use crate::{
@@ -13,6 +13,9 @@ use crate::{
     failure::Failure,
     nested::Stack,
 };
+
+/// At reading a text of a stack that keeps changing.
+const ATTEMPTS: u32 = 5;
 
 /// `GET S/template`.
 pub(crate) async fn template(call: Call) -> Answer {
@@ -28,21 +31,32 @@ pub(crate) async fn template(call: Call) -> Answer {
             }
         };
     }
-    let failure = Failure::of_stack(&stack.name);
-    let chunks = call.member.stacks().template(stack.reference()).await;
-    let text = whole(chunks.map_err(&failure)?.into_inner()).await;
-    let text = text.map_err(&failure)?;
+    let text = whole(|| async { call.member.stacks().template(stack.reference()).await });
+    let text = text.await.map_err(Failure::of_stack(&stack.name))?;
     let template = document(&String::from_utf8_lossy(&text), &Limits::default());
     Ok(answer(StatusCode::OK, &template.map_err(unreadable)?))
 }
 
-/// A text that comes in chunks.
-async fn whole(mut chunks: Streaming<v1::TextChunk>) -> Result<Vec<u8>, Status> {
-    let mut text = Vec::new();
-    while let Some(chunk) = chunks.message().await? {
-        text.extend_from_slice(&chunk.data);
+/// A text that comes in chunks. The member gives up if the stack is changed meanwhile, and Heat's clients do not ask again.
+async fn whole<Chunks>(ask: impl Fn() -> Chunks) -> Result<Vec<u8>, Status>
+where
+    Chunks: Future<Output = Result<Response<Streaming<v1::TextChunk>>, Status>>,
+{
+    let mut attempts = 1..ATTEMPTS;
+    loop {
+        let mut chunks = ask().await?.into_inner();
+        let mut text = Vec::new();
+        loop {
+            match chunks.message().await {
+                Ok(Some(chunk)) => text.extend_from_slice(&chunk.data),
+                Ok(None) => return Ok(text),
+                Err(status) if status.code() == Code::Unavailable && attempts.next().is_some() => {
+                    break;
+                }
+                Err(status) => return Err(status),
+            }
+        }
     }
-    Ok(text)
 }
 
 fn unreadable(why: impl std::fmt::Display) -> Failure {
@@ -155,10 +169,9 @@ pub(super) async fn exported_at(
 }
 
 async fn exported_as(call: &Call, stack: &Stack, asked: v1::StackRef) -> Result<Value, Failure> {
-    let failure = Failure::of_stack(&stack.name);
-    let chunks = call.member.stacks().export(asked).await;
-    let text = whole(chunks.map_err(&failure)?.into_inner()).await;
-    let mut export: Value = serde_json::from_slice(&text.map_err(&failure)?).map_err(unreadable)?;
+    let text = whole(|| async { call.member.stacks().export(asked.clone()).await });
+    let text = text.await.map_err(Failure::of_stack(&stack.name))?;
+    let mut export: Value = serde_json::from_slice(&text).map_err(unreadable)?;
     export["id"] = stack.uid.as_str().into();
     if let Value::Object(resources) = export["resources"].take() {
         export["resources"] = export::nest(call.uids, stack, resources).into();

@@ -70,7 +70,10 @@ impl Overviews {
                 known.fewest = known.fewest.min(total);
                 true
             }
-            None => false,
+            None => {
+                self.places().remove(stack);
+                false
+            }
         });
         let mut due = changed.unwrap_or_else(|| state.stacks().map(|stack| stack.id).collect());
         due.retain(|stack| {

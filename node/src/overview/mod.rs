@@ -14,7 +14,7 @@ mod tests;
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -111,8 +111,12 @@ impl Overviews {
         spawn_blocking(move || place.draw(&replica, stack, index, large)).await
     }
 
+    fn places(&self) -> MutexGuard<'_, HashMap<StackId, Place>> {
+        self.places.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn place(&self, stack: StackId) -> Place {
-        let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut places = self.places();
         if places.len() >= KEPT {
             // Those that somebody looks at are held, and those of large stacks.
             places.retain(|_, place| Arc::strong_count(place) > 1);

@@ -110,17 +110,14 @@ async fn a_large_stack_is_folded_unasked_whenever_it_has_grown_much() {
     is_folded(before, 3).await;
 
     // Pictures of other stacks do not displace it, as long as it is there.
-    let is_kept_among_many = async || {
-        for other in (1000..).take(2 * KEPT) {
-            stage.overviews.place(StackId(other));
-        }
-        stage.kept(before).await.is_some()
-    };
-    assert!(is_kept_among_many().await);
+    for other in (1000..).take(2 * KEPT) {
+        stage.overviews.place(StackId(other));
+    }
+    assert_eq!(stage.kept(before).await, Some(3));
     let name = StackName::new("before");
     let id = RequestId::fresh();
     stage.client.delete_stack(&id, &name, None).await.unwrap();
-    let is_forgotten = async || !is_kept_among_many().await;
+    let is_forgotten = async || stage.kept(before).await.is_none();
     stage.until("it is forgotten", is_forgotten).await;
     ahead.abort();
 }

@@ -92,13 +92,16 @@ impl StackValues<'_> {
 /// whatever way it came.
 pub(crate) fn has_hidden_parameters(replica: &Replica, stack: StackId) -> bool {
     let parameters = replica.read_then(
-        |state| state.stack(stack)?.row.parameters,
-        |parameters, rows| rows.blob(parameters?).ok().flatten(),
+        |state| Some(state.stack(stack)?.row.parameters),
+        |parameters, rows| match parameters? {
+            Some(digest) => rows.blob(digest).ok().flatten(),
+            None => Some(Default::default()),
+        },
     );
+    // What has gone meanwhile, or can't be read, is not shown.
     let Some(parameters) = parameters else {
-        return false;
+        return true;
     };
-    // What can't be read is not shown.
     !read_parameters(&parameters).is_ok_and(|values| {
         let mut values = values.iter();
         !values.any(|(name, parameter)| parameter.hidden && !is_kept(name))

@@ -11,7 +11,7 @@ use super::{
     outputs::Showing,
     status::refused,
 };
-use crate::submit::Stored as _;
+use crate::submit::{Refused, Stored as _};
 
 impl Api {
     /// `whole`: the stack that it is in.
@@ -22,11 +22,20 @@ impl Api {
     ) -> Result<v1::Stack, Status> {
         let resource = asked.path.trim_end_matches('/').to_owned();
         let names = (whole.namespace.clone(), whole.name.clone());
+        let shown = (whole.id, whole.revision);
         let found = self.submitter.work(move |compiler, replica| {
-            let Some(now) = replica.stack(&names.0, &names.1) else {
-                return Ok(None);
+            let as_shown = || {
+                let now = replica.stack(&names.0, &names.1);
+                let now = now.filter(|now| (now.id.0, now.revision.0) == shown);
+                now.ok_or_else(Refused::stack_changed)
             };
-            compiler.inside(replica, (&names.0, &names.1), &now, &resource)
+            let now = as_shown()?;
+            if now.deleting {
+                // Nothing is declared any more.
+                return Ok(None);
+            }
+            let found = compiler.inside(replica, (&names.0, &names.1), &now, &resource);
+            as_shown().and(found)
         });
         let Some(found) = found.await.map_err(refused)? else {
             return Ok(whole);

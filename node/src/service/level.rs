@@ -9,17 +9,19 @@ use anneal_statemachine::{
     row::LastAction,
     view::Phase,
 };
-use prost::Message as _;
 use tonic::Status;
 
 use super::{
     Api,
     resource::{Detail, Seen, see, words_about},
     status::{refused, storage},
-    token,
+    token::{self, ResourcePage},
     whole::of_others,
 };
-use crate::submit::{Refused, Stored as _, read_fragment};
+use crate::{
+    replica::Rows,
+    submit::{Refused, Stored as _, read_fragment},
+};
 
 /// Resources read under one lock.
 const AT_ONCE: usize = 50;
@@ -66,46 +68,43 @@ impl Api {
         message: &v1::ListResourcesRequest,
         detail: Detail,
     ) -> Result<v1::ListResourcesReply, Status> {
-        let limit = token::page_items(message.page_size);
         let mut after = token::read::<1>(&message.page_token)?.map(|[after]| Text::from(after));
-        let (mut resources, mut bytes) = (Vec::new(), 0);
+        let mut page = ResourcePage::new(message.page_size);
         loop {
-            let found = self
-                .replica
-                .read(|state| some(state, stack, path, after.as_ref(), detail));
-            if found.is_empty() {
-                return Ok(v1::ListResourcesReply {
-                    resources,
-                    next_page_token: String::new(),
-                });
-            }
-            for found in found {
-                let next_page_token = token::write(&[&found.last]);
-                after = Some(found.last.clone());
-                let Some(resource) = self.shown(found, detail)? else {
-                    continue;
-                };
-                bytes += resource.encoded_len();
-                resources.push(resource);
-                if resources.len() >= limit || bytes >= token::PAGE_BYTES {
-                    return Ok(v1::ListResourcesReply {
-                        resources,
-                        next_page_token,
-                    });
-                }
+            // Only the rows of the same moment tell which ids are secret.
+            after = self.replica.read_then(
+                |state| some(state, stack, path, after.as_ref(), detail),
+                |found, rows| {
+                    let mut last = None;
+                    for found in found {
+                        let last = last.insert(found.last.clone());
+                        if let Some(resource) = self.shown(found, rows, detail)?
+                            && !page.has_room_after(resource, last)
+                        {
+                            return Ok(None);
+                        }
+                    }
+                    Ok::<_, Status>(last)
+                },
+            )?;
+            if after.is_none() {
+                return Ok(page.reply);
             }
         }
     }
 
     /// `None`: it is not there, since its condition is false.
-    fn shown(&self, found: Found, detail: Detail) -> Result<Option<v1::Resource>, Status> {
+    fn shown(
+        &self,
+        found: Found,
+        rows: &Rows<'_>,
+        detail: Detail,
+    ) -> Result<Option<v1::Resource>, Status> {
         let is_of_others = |resource: &v1::Resource| resource.r#type == NESTED;
         let phase = found.below.as_ref().map_or(Phase::Settled, |it| it.phase);
         let mut resource = match found.seen {
             Some(seen) => {
-                let reader = self.replica.rows();
-                let rows = reader.newest();
-                let complete = seen.complete(&self.replica, &rows, &self.registry, detail);
+                let complete = seen.complete(&self.replica, rows, &self.registry, detail);
                 complete.map_err(storage)?
             }
             None => v1::Resource {
@@ -134,8 +133,7 @@ impl Api {
             resource.updated_ms = u64::from(below.updated_s) * 1000;
         }
         if let Some((name, id, current)) = found.below.and_then(|below| below.failed) {
-            let reader = self.replica.rows();
-            let words = words_about(&reader.newest(), id, current).map_err(storage)?;
+            let words = words_about(rows, id, current).map_err(storage)?;
             (resource.failed, resource.failure) = (name.to_string(), words.unwrap_or_default());
         }
         Ok(Some(resource).filter(|resource| resource.nests))

@@ -188,8 +188,11 @@ async fn here(
     let shows_secrets = message.stack.as_ref().is_some_and(|it| it.show_secrets);
     let Logs { text, end, changed } = logs;
     let text = match shows_secrets {
-        true => text,
-        false => masked(text, &secrets(api, printer).map_err(storage)?),
+        true => Some(text),
+        false => masked_if_there(api, printer, text).map_err(storage)?,
+    };
+    let Some(text) = text else {
+        return Ok(None);
     };
     let changed = changed.duration_since(UNIX_EPOCH).unwrap_or_default();
     let member = api.replica.member_id();
@@ -208,24 +211,31 @@ pub(super) fn without_secrets(api: &Api, object: &Object, text: String) -> io::R
     let found = api
         .replica
         .read(|state| printer(state, object.stack, &object.resource));
-    match found.flatten() {
-        Some(printer) => Ok(masked(text, &secrets(api, &printer)?)),
-        // Nobody can say any more what is secret in it.
-        None => Ok("it is gone".to_owned()),
-    }
+    let shown = found.flatten().map(|it| masked_if_there(api, &it, text));
+    let shown = shown.transpose()?.flatten();
+    Ok(shown.unwrap_or_else(|| "it is gone".to_owned()))
+}
+
+/// `None`: the object has gone meanwhile, and with it the rows that say what is secret in the text.
+fn masked_if_there(api: &Api, printer: &Printer, text: String) -> io::Result<Option<String>> {
+    api.replica.read_then(
+        |state| state.instance(printer.object.instance).is_some(),
+        |is_there, rows| match is_there {
+            true => Ok(Some(masked(text, &secrets(api, rows, printer)?))),
+            false => Ok(None),
+        },
+    )
 }
 
 /// The texts that the stack hides from what its resource prints, longest first: one may be in another.
-fn secrets(api: &Api, printer: &Printer) -> io::Result<Vec<String>> {
+fn secrets(api: &Api, rows: &Rows<'_>, printer: &Printer) -> io::Result<Vec<String>> {
     let values = StackValues {
         replica: &api.replica,
         registry: &api.registry,
         stack: printer.object.stack,
         secret: Secret::Any,
     };
-    let reader = api.replica.rows();
-    let rows = reader.newest();
-    let mut secrets = hidden_parameters(&rows, printer)?;
+    let mut secrets = hidden_parameters(rows, printer)?;
     for source in &printer.sources {
         let attributes = rows.attributes(*source)?.into_iter().map(|(_, row)| row);
         let reference = rows.attribute(*source, None)?;

@@ -84,11 +84,12 @@ impl Showing<'_> {
             return v1::Output { error, ..shown };
         }
         let sensitive = !evaluated.sensitive.is_empty();
-        let hidden = match sensitive {
-            true => self.evaluate(output, Secret::Hidden).map(|it| it.sensitive),
-            false => Ok(Vec::new()),
-        }
-        .unwrap_or_else(|_| vec![String::new()]);
+        let hidden = match sensitive.then(|| self.evaluate(output, Secret::Hidden)) {
+            None => Vec::new(),
+            Some(Ok(again)) if again.value == evaluated.value => again.sensitive,
+            // Something has changed or gone in between, so nobody can tell which of its secrets are hidden.
+            Some(_) => vec![String::new()],
+        };
         let mut value = evaluated.value;
         if !self.show_secrets {
             mask(&mut value, &hidden);

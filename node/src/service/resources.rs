@@ -4,10 +4,10 @@ use anneal_proto::v1::{
     self, resolve_request::Verdict, resources_client::ResourcesClient, resources_server::Resources,
 };
 use anneal_statemachine::{
+    StateMachine,
     command::CommandKind,
-    id::{InstanceId, Text},
+    id::{InstanceId, StackId, Text},
 };
-use prost::Message as _;
 use tonic::{Request, Response, Status};
 
 use super::{
@@ -23,7 +23,7 @@ use super::{
     stacks::{asked, on_leader},
     status::{refused, storage},
     submissions::changed,
-    token,
+    token::{self, ResourcePage},
 };
 use crate::{
     access::permit::permitted,
@@ -39,6 +39,33 @@ const AT_ONCE: usize = 50;
 const PASSED_AT_ONCE: usize = 10_000;
 /// and neighbours of them: whoever reaches this is the last.
 const NEIGHBOURS_AT_ONCE: usize = 10_000;
+
+/// The next resources that are asked for, as many as are read under one lock; and the last name that was looked at.
+fn next_ones(
+    state: &StateMachine,
+    (stack, after): (StackId, Option<&Text>),
+    filter: &Filter<'_>,
+    detail: Detail,
+) -> (Vec<Seen>, Option<Text>) {
+    let mut found: Vec<Seen> = Vec::new();
+    let (mut last, mut neighbours) = (None, 0);
+    for id in state.resources_after(stack, after).take(PASSED_AT_ONCE) {
+        let resource = state.glance(id);
+        last = resource.map(|resource| resource.name).or(last);
+        if !resource.is_some_and(|resource| filter.admits(&resource)) {
+            continue;
+        }
+        let Some(seen) = see(state, id, detail) else {
+            continue;
+        };
+        neighbours += seen.neighbours();
+        found.push(seen);
+        if neighbours >= NEIGHBOURS_AT_ONCE || found.len() >= AT_ONCE {
+            break;
+        }
+    }
+    (found, last.cloned())
+}
 
 #[tonic::async_trait]
 impl Resources for Api {
@@ -59,64 +86,31 @@ impl Resources for Api {
             return page.await.map(Response::new);
         }
         let filter = Filter::of(&message)?;
-        let limit = token::page_items(message.page_size);
         let start = token::read::<1>(&message.page_token)?;
         let mut after = start.map(|[after]| Text::from(after));
-        let mut resources = Vec::new();
-        let mut bytes = 0;
+        let mut page = ResourcePage::new(message.page_size);
         loop {
-            let (page, last) = self.replica.read(|state| {
-                let mut page: Vec<Seen> = Vec::new();
-                let (mut last, mut neighbours) = (None, 0);
-                let next = state.resources_after(stack, after.as_ref());
-                for id in next.take(PASSED_AT_ONCE) {
-                    let resource = state.glance(id);
-                    last = resource.map(|resource| resource.name).or(last);
-                    if !resource.is_some_and(|resource| filter.admits(&resource)) {
-                        continue;
+            // Only the rows of the same moment tell which ids are secret.
+            let last = self.replica.read_then(
+                |state| next_ones(state, (stack, after.as_ref()), &filter, detail),
+                |(found, last), rows| {
+                    for seen in found {
+                        let resource =
+                            seen.complete(&self.replica, rows, &self.registry, detail)?;
+                        let name = resource.name.clone();
+                        if !page.has_room_after(resource, &name) {
+                            return Ok(None);
+                        }
                     }
-                    let Some(seen) = see(state, id, detail) else {
-                        continue;
-                    };
-                    neighbours += seen.neighbours();
-                    page.push(seen);
-                    if neighbours >= NEIGHBOURS_AT_ONCE || page.len() >= AT_ONCE {
-                        break;
-                    }
-                }
-                (page, last.cloned())
-            });
-            let Some(last) = last else {
-                return Ok(Response::new(v1::ListResourcesReply {
-                    resources,
-                    next_page_token: String::new(),
-                }));
-            };
-            after = Some(last);
-            if page.is_empty() {
-                // A search through a million must not keep other calls from this thread.
-                tokio::task::yield_now().await;
-                continue;
+                    Ok::<_, std::io::Error>(last)
+                },
+            );
+            after = last.map_err(storage)?;
+            if after.is_none() {
+                return Ok(Response::new(page.reply));
             }
-            let reader = self.replica.rows();
-            let rows = reader.newest();
-            for seen in page {
-                let resource = seen.complete(&self.replica, &rows, &self.registry, detail);
-                let resource = resource.map_err(storage)?;
-                bytes += resource.encoded_len();
-                let is_full = resources.len() + 1 >= limit || bytes >= token::PAGE_BYTES;
-                let next_page_token = match is_full {
-                    true => token::write(&[&resource.name]),
-                    false => String::new(),
-                };
-                resources.push(resource);
-                if is_full {
-                    return Ok(Response::new(v1::ListResourcesReply {
-                        resources,
-                        next_page_token,
-                    }));
-                }
-            }
+            // A search through a million must not keep other calls from this thread.
+            tokio::task::yield_now().await;
         }
     }
 

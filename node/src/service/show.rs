@@ -55,7 +55,8 @@ impl Api {
     ) -> Result<v1::OutputsReply, Status> {
         let id = self.find(message.stack.as_ref()).await?;
         let show_secrets = message.stack.as_ref().is_some_and(shows_made);
-        let head = self.replica.read(|state| state.stack(id)?.row.head);
+        let head = self.replica.read(|state| Some(state.stack(id)?.row.head));
+        let head = head.ok_or_else(Refused::stack_changed).map_err(refused)?;
         let outputs = match head {
             Some(digest) => stored_head(&self.replica, digest).map_err(refused)?.outputs,
             None => Vec::new(),

@@ -1,5 +1,7 @@
 //! Page tokens: where a listing goes on, in letters that a client passes back unread.
 
+use anneal_proto::v1;
+use prost::Message as _;
 use tonic::{Code, Status};
 
 use super::status::status;
@@ -48,6 +50,34 @@ pub(crate) fn read<const N: usize>(token: &str) -> Result<Option<[String; N]>, S
     let text = String::from_utf8(bytes.ok_or_else(strange)?).map_err(|_| strange())?;
     let parts: Vec<String> = text.split('\0').map(str::to_owned).collect();
     parts.try_into().map(Some).map_err(|_| strange())
+}
+
+/// A page of resources while it is filled.
+pub(super) struct ResourcePage {
+    pub(super) reply: v1::ListResourcesReply,
+    limit: usize,
+    bytes: usize,
+}
+
+impl ResourcePage {
+    pub(super) fn new(page_size: u32) -> Self {
+        Self {
+            reply: v1::ListResourcesReply::default(),
+            limit: page_items(page_size),
+            bytes: 0,
+        }
+    }
+
+    /// Adds a resource. If that fills the page, the next one begins after the name `last`.
+    pub(super) fn has_room_after(&mut self, resource: v1::Resource, last: &str) -> bool {
+        self.bytes += resource.encoded_len();
+        self.reply.resources.push(resource);
+        let has_room = self.reply.resources.len() < self.limit && self.bytes < PAGE_BYTES;
+        if !has_room {
+            self.reply.next_page_token = write(&[last]);
+        }
+        has_room
+    }
 }
 
 #[cfg(test)]

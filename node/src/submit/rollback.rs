@@ -89,12 +89,14 @@ impl Back {
         stack: StackId,
         undone: Revision,
     ) -> Result<(), Refused> {
+        // A revision is forgotten before what it replaced: if it is still there afterwards, this was all of it.
+        let past = stored.past(stack, undone)?;
         let replaced = stored
             .revision(stack, undone)?
             .ok_or(Refused::RevisionGone(undone.0.saturating_sub(1)))?;
         self.head = replaced.head;
         self.parameters = replaced.parameters;
-        self.resources.extend(stored.past(stack, undone)?);
+        self.resources.extend(past);
         Ok(())
     }
 
