@@ -93,7 +93,8 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     open("large", "second look")?;
     ground.converged("large", began)?;
     open("large", "third look")?;
-    let patch = json!({ "resources": { "added": { "type": TYPES[0] } } });
+    let patch =
+        json!({ "resources": { "r0": { "type": TYPES[0], "properties": { "value": -1 } } } });
     ground.put("patch.json", &patch.to_string())?;
     ground.timed_to_end(&["stack", "patch", "large", "-f", "patch.json"])?;
     open("large", "first look after a patch")
