@@ -703,6 +703,9 @@ async fn of_all_that_a_resource_waits_for_what_has_failed_is_followed() {
   awaited: {type: OS::Heat::WaitCondition, properties: {handle: {get_resource: handle}, timeout: 3600}}
   wrong: {type: Anneal::File, properties: {path: /dev/null/wrong, content: x}}
   last: {type: OS::Heat::None, depends_on: [awaited, wrong]}
+  after_awaited: {type: OS::Heat::None, depends_on: awaited}
+  after_wrong: {type: OS::Heat::None, depends_on: wrong}
+  far: {type: OS::Heat::None, depends_on: [after_awaited, after_wrong, awaited]}
 ";
     world.up("web", &template(body)).await.unwrap();
     let failed = async {
@@ -716,4 +719,10 @@ async fn of_all_that_a_resource_waits_for_what_has_failed_is_followed() {
     let explained = explained.await.unwrap();
     assert_eq!(explained.blockers, ["wrong", "awaited"]);
     assert!(explained.reasons[1].starts_with("wrong: "), "{explained:?}");
+
+    let explained = world.client.explain(&name, Some("far"), Read::default());
+    let explained = explained.await.unwrap();
+    assert_eq!(explained.blockers[0], "after_wrong");
+    assert_eq!(explained.blockers.len(), 3);
+    assert!(explained.reasons[2].starts_with("wrong: "), "{explained:?}");
 }

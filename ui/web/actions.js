@@ -49,13 +49,7 @@ export function actions(stack, check) {
         )
       : null,
     // Also a stack that has failed is tried again by itself, and one that has converged is healed.
-    status !== "deleting" || isPaused(stack)
-      ? el(
-          "button",
-          { type: "button", "data-key": "pause", click: toggle },
-          isPaused(stack) ? "Resume" : "Pause",
-        )
-      : null,
+    el("button", { type: "button", "data-key": "pause", click: toggle }, isPaused(stack) ? "Resume" : "Pause"),
     status === "converging" || status === "failed"
       ? button(status === "failed" ? "Go back…" : "Cancel…", () => stop(stack, verb))
       : null,

@@ -5,8 +5,8 @@ import { call } from "./api.js";
 /** @typedef {import("./types.js").Difference} Difference */
 /** @typedef {import("./types.js").Resource} Resource */
 
-/** As many as a graph has boxes. The list of resources has all. */
-const SOUGHT = 120;
+/** So many are named beside the graph. The list of resources has all. */
+const SOUGHT = 8;
 
 /** JSON without white space, but for that in its texts. */
 const VALUE = String.raw`(?:"(?:[^"\\]|\\.)*"|[^" ])+?`;

@@ -20,8 +20,6 @@ export function graph(stack, signal) {
   /** @type {Overview | null} */
   let overview = null;
   let selected = "";
-  /** @type {Set<string>} */
-  let drifted = new Set();
   /** What was laid out last, and for how much room. */
   let drawn = {
     shape: "",
@@ -54,8 +52,8 @@ export function graph(stack, signal) {
     put(
       boxes,
       ...nodes.map((node, at) => {
-        const hasDrifted = !node.folded && drifted.has(node.name);
-        const phase = hasDrifted ? "drifted" : worst(node.counts);
+        const hasDrifted = node.drifted > 0;
+        const phase = hasDrifted && worst(node.counts) === "settled" ? "drifted" : worst(node.counts);
         const style = {
           left: `${places[at].left}px`,
           top: `${places[at].top}px`,
@@ -151,11 +149,6 @@ export function graph(stack, signal) {
       overview = told;
       draw();
     },
-    /** @param {string[]} resources that have drifted */
-    mark(resources) {
-      drifted = new Set(resources);
-      draw();
-    },
     /** @param {string} resource */
     select(resource) {
       selected = resource;
@@ -201,7 +194,9 @@ function content(node) {
   const isUrgent = phase === "failed" || phase === "on_hold";
   const how = isUrgent
     ? el("span", { class: "badge" }, `${number(node.counts[phase])} ${plain(phase)}`)
-    : bar(node.counts);
+    : phase === "settled" && node.drifted > 0
+      ? el("span", { class: "badge" }, `${number(node.drifted)} drifted`)
+      : bar(node.counts);
   return [
     el("span", { class: "title" }, `${number(node.counts.total)} × `, shortType(node.type)),
     el("span", { class: "kind" }, how, ...place),

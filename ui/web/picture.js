@@ -146,7 +146,6 @@ export function picture({ ref, stack, checked, signal }, place) {
       hasDriftedAnew = false;
       drifted = await findDrifted(ref, now.drifted, signal);
       drifts = now.drifted;
-      drawing.mark(drifted.map((it) => it.name));
       draw();
     }
     return PICTURE_PAUSE_MS;

@@ -56,6 +56,7 @@ export function resourcePanel(stack, resource, differences, signal) {
   let dueAt = 0;
   let hasHappened = false;
   let isKnown = false;
+  let foundBefore = "";
 
   async function look() {
     const request = { stack, name: resource, properties: true, desired: true };
@@ -64,7 +65,7 @@ export function resourcePanel(stack, resource, differences, signal) {
     isKnown = true;
     if (shown.phase === "in_flight") printed.wake();
     const steps = shown.phase === "settled" ? [] : await chain(stack, resource, signal);
-    put(top, ...about(shown), ...whyResource(stack, steps), resourceActions(stack, shown));
+    put(top, ...about(shown, differences().length > 0), ...whyResource(stack, steps), resourceActions(stack, shown));
     put(rest, ...sides(shown, differences()), ...neighbours(stack, shown));
     return shown.phase === "settled" ? SETTLED_PAUSE_MS : MOVING_PAUSE_MS;
   }
@@ -82,8 +83,9 @@ export function resourcePanel(stack, resource, differences, signal) {
   }
 
   repeat(signal, async () => {
-    if (!hasHappened && Date.now() < dueAt) return PAUSE_MS;
-    [hasHappened, dueAt] = [false, 0];
+    const found = JSON.stringify(differences());
+    if (!hasHappened && found === foundBefore && Date.now() < dueAt) return PAUSE_MS;
+    [hasHappened, foundBefore, dueAt] = [false, found, 0];
     const pause = await look().catch(gone);
     dueAt = Date.now() + pause;
     return PAUSE_MS;
@@ -104,8 +106,11 @@ export function resourcePanel(stack, resource, differences, signal) {
   };
 }
 
-/** @param {Resource} shown */
-function about(shown) {
+/**
+ * @param {Resource} shown
+ * @param {boolean} isChecked a look has found more than its reason knows
+ */
+function about(shown, isChecked) {
   const does =
     shown.action && shown.phase === "in_flight" ? `in flight: ${shown.action}` : plain(shown.phase);
   const facts = /** @type {[string, import("./dom.js").Child][]} */ ([
@@ -118,6 +123,7 @@ function about(shown) {
     ["Host", shown.host ? el("code", { class: "short", title: shown.host }, shown.host) : null],
   ]);
   const isOther = hasDrifted(shown);
+  const how = shown.observed === "absent" ? "is gone" : "differs";
   return [
     el(
       "p",
@@ -126,11 +132,13 @@ function about(shown) {
       el(
         "span",
         { class: "hint" },
-        isOther ? "it was made as declared, and differs now" : MEANING[shown.phase],
+        isOther ? `it was made as declared, and ${how} now` : MEANING[shown.phase],
       ),
     ),
     shown.description ? el("p", {}, shown.description) : null,
-    shown.phase === "settled" && shown.reason ? el("p", { class: "why is-on_hold" }, shown.reason) : null,
+    shown.phase === "settled" && shown.reason && !isChecked
+      ? el("p", { class: "why is-on_hold" }, shown.reason)
+      : null,
     el(
       "dl",
       { class: "facts" },
@@ -156,6 +164,8 @@ function sides(shown, checked) {
   const differences = !hasDrifted(shown) ? [] : checked.length > 0 ? checked : differencesOf(shown);
   const propertyOf = (/** @type {Difference} */ it) => it.path.split("/")[1];
   const isKnown = shown.phase === "settled" && (!hasDrifted(shown) || differences.length > 0);
+  const isGone = hasDrifted(shown) && shown.observed === "absent";
+  const unseen = isGone ? "gone" : isKnown ? "no difference seen" : "not known";
   /** @type {Record<string, unknown>} */
   const declared = shown.properties_json ? parse(shown.properties_json) : {};
   const found = new Map(shown.attributes.map((it) => [it.name, it.json]));
@@ -182,7 +192,7 @@ function sides(shown, checked) {
       el(
         "td",
         {},
-        is ? secret(is, secrets.has(property)) : absent(isKnown ? "no difference seen" : "not known"),
+        is ? secret(is, secrets.has(property)) : absent(unseen),
         // Drift that is only reported leaves the attributes as they were.
         is && hasDrifted(shown) ? absent(" before it drifted") : null,
       ),
@@ -201,6 +211,9 @@ function sides(shown, checked) {
         el("tbody", {}, ...names.flatMap(rows)),
       ),
     ),
+    differences.length > 0 && checked.length === 0
+      ? el("p", { class: "hint" }, "As it was when it was first seen to differ. Check looks again.")
+      : null,
   ];
 }
 

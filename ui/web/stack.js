@@ -108,6 +108,7 @@ export function stackPage(first, signal) {
       name(ref.name),
     );
     if (!stack) return put(head, el("div", { class: "title" }, title));
+    announce(stack);
     if (stack.status === "deleted") return put(head, el("div", { class: "title" }, title, badge("deleted")));
     put(
       head,
@@ -126,7 +127,6 @@ export function stackPage(first, signal) {
       el("div", { class: "progress" }, bar(stack.counts), el("span", {}, inWords(stack.counts))),
       el("p", { class: "hint" }, ...lastChange(stack, newest)),
     );
-    announce(stack);
   }
 
   /**

@@ -31,7 +31,7 @@
  * @property {ParameterValue[]} parameters
  */
 
-/** @typedef {{name: string, type: string, folded: boolean, counts: Counts, x: number, y: number}} OverviewNode */
+/** @typedef {{name: string, type: string, folded: boolean, counts: Counts, drifted: number, x: number, y: number}} OverviewNode */
 /** @typedef {{name: string, phase: Phase, node: number}} Notable */
 /** @typedef {{revision: number, nodes: OverviewNode[], edges: {from: number, to: number}[], notable: Notable[]}} Overview */
 /** @typedef {{status: string, reasons: string[], blockers: string[]}} Explanation */

@@ -19,6 +19,8 @@ const DEPTH = 12;
 const UNABRIDGED = 4;
 /** Of one phase that are named at once. */
 const NAMED = 8;
+/** The member names no more of what a resource waits for. */
+const BLOCKERS = 10;
 
 /** Resources that are asked about one by one. */
 const ASKED = 3;
@@ -83,7 +85,7 @@ export function whyStack(stack, explained, overview) {
   const told = explained.blockers
     .map((resource, at) => ({
       resource,
-      phase: phases.get(resource) ?? "waiting",
+      phase: phases.get(resource) ?? (stack.status === "deleting" ? "unwanted" : "waiting"),
       why: withoutName(explained.reasons[first + at] ?? "", resource),
     }))
     .filter((it) => !overview || !follows(overview, it.resource));
@@ -220,7 +222,8 @@ export async function chain(stack, resource, signal) {
     const told = await explainResource(stack, next, signal);
     if (!told) break;
     const [blocker = "", ...others] = told.blockers;
-    const rest = others.length > 0 ? ` and ${count(others.length, "other")}` : "";
+    const atLeast = told.blockers.length >= BLOCKERS ? "at least " : "";
+    const rest = others.length > 0 ? ` and ${atLeast}${count(others.length, "other")}` : "";
     const why =
       blocker && told.status === "waiting" ? `waits for ${blocker}${rest}` : (told.reasons[0] ?? "");
     // Of a long way the middle is left out, not the cause: the member has followed it further.

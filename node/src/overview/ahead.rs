@@ -33,7 +33,7 @@ impl Overviews {
                 let replica = replica.clone();
                 let found = spawn_blocking(move || {
                     let shape = place.shape.as_ref();
-                    if shape.is_none_or(|shape| shape.is_outdated(&replica, stack)) {
+                    if shape.is_none_or(|shape| shape.is_outdated(&replica)) {
                         place.fold(&replica, stack);
                     }
                 });

@@ -130,9 +130,7 @@ impl Kept {
     fn draw(&mut self, replica: &Replica, stack: StackId, index: u64, large: u64) -> Option<Drawn> {
         let total = replica.read(|state| Some(state.stack(stack)?.counts.total()))?;
         let drawn = match &self.shape {
-            Some(shape) if !shape.is_outdated(replica, stack) => {
-                Some(colour(shape, replica, index))
-            }
+            Some(shape) if !shape.is_outdated(replica) => Some(colour(shape, replica, index)),
             // Under its own index, so that it is drawn again even if nothing else happens.
             Some(shape) if shape.is_recent() => Some(colour(shape, replica, shape.index)),
             // Nearly all of a large stack at once is better than all of it after a wait.

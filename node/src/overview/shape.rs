@@ -11,6 +11,7 @@ use anneal_statemachine::{
     StateMachine,
     digest::Digest,
     id::{ResourceId, Revision, StackId, Text},
+    view::Phase,
 };
 
 use super::{
@@ -27,6 +28,7 @@ const AT_ONCE: usize = 50_000;
 
 /// A graph, laid out.
 pub(super) struct Shape {
+    stack: StackId,
     graph: Graph,
     places: Vec<(f64, f64)>,
     version: Version,
@@ -73,6 +75,7 @@ impl Shape {
         let edges: Vec<_> = graph.edges.iter().copied().collect();
         Some(Self {
             places: place::places(graph.nodes.len(), &edges),
+            stack,
             graph,
             version,
             index,
@@ -81,8 +84,8 @@ impl Shape {
         })
     }
 
-    pub(super) fn is_outdated(&self, replica: &Replica, stack: StackId) -> bool {
-        replica.read_at(|state, index| Version::of(state, index, stack)) != Some(self.version)
+    pub(super) fn is_outdated(&self, replica: &Replica) -> bool {
+        replica.read_at(|state, index| Version::of(state, index, self.stack)) != Some(self.version)
     }
 
     /// Whether finding it again now would take more than its share of a processor.
@@ -93,26 +96,33 @@ impl Shape {
     /// The picture, with the phases as they are now.
     pub(super) fn coloured(&self, replica: &Replica) -> v1::Overview {
         let mut phases = Phases::new(self.graph.nodes.len());
+        let mut drifted = vec![0; self.graph.nodes.len()];
         for members in self.graph.members.chunks(AT_ONCE) {
             replica.read(|state| {
+                // To ask each resource costs as much as all the rest.
+                let has_drift = state.stack(self.stack).is_some_and(|it| it.drifted > 0);
                 for (id, node) in members {
                     if let Some(resource) = state.glance(*id)
                         && let Some(phase) = resource.phase
                     {
                         phases.count(*node, resource.name, phase);
+                        if has_drift && phase == Phase::Settled && resource.has_drifted() {
+                            drifted[*node as usize] += 1;
+                        }
                     }
                 }
             });
         }
         let nodes = self.graph.nodes.iter().zip(&self.places);
-        let nodes = nodes.zip(&phases.of_nodes);
-        let nodes = nodes.map(|((node, (x, y)), counted)| v1::OverviewNode {
+        let nodes = nodes.zip(phases.of_nodes.iter().zip(drifted));
+        let nodes = nodes.map(|((node, (x, y)), (counted, drifted))| v1::OverviewNode {
             name: node.name.clone(),
             r#type: node.type_name.to_string(),
             folded: node.folded,
             counts: Some(counts(counted)),
             x: *x,
             y: *y,
+            drifted,
         });
         let edges = self.graph.edges.iter();
         v1::Overview {

@@ -1,5 +1,10 @@
 //! Why a stack or a resource is not further than it is, and what it waits for.
 
+use std::{
+    collections::{HashMap, VecDeque},
+    iter::successors,
+};
+
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
@@ -22,6 +27,8 @@ use crate::replica::{Replica, Rows};
 const NAMED: usize = 10;
 /// How deep what is waited for is followed.
 const DEPTH: usize = 64;
+/// Requirements that are looked at in search of a failure, under one lock.
+const SEARCHED: usize = 5000;
 
 /// Explains a resource, or the stack if the name is empty.
 pub(crate) fn explain(
@@ -162,11 +169,13 @@ fn explain_resource(state: &StateMachine, id: ResourceId, now_ms: u64) -> Option
     let stack = &state.stack(view.stack)?.row.name;
     let mut reasons =
         vec![on_hold(&why, stack, view.name).unwrap_or_else(|| told(&why, view.put_back, now_ms))];
-    let blockers = blockers(state, id);
+    let way = way_to_failure(state, id);
+    let blockers = blockers(state, id, way.first().copied());
     // Down to what does not wait for anything else in the stack.
     let mut at = id;
-    for _ in 0..DEPTH {
-        let Some(next) = unsettled_below(state, at) else {
+    for step in 0..DEPTH.max(way.len()) {
+        let next = way.get(step).copied();
+        let Some(next) = next.or_else(|| unsettled_below(state, at)) else {
             break;
         };
         let (Some(below), Some(why)) = (state.resource(next), state.explain(next)) else {
@@ -197,14 +206,38 @@ fn explain_resource(state: &StateMachine, id: ResourceId, now_ms: u64) -> Option
     })
 }
 
-fn blockers(state: &StateMachine, id: ResourceId) -> Vec<String> {
+/// The shortest way, through resources that wait, to one that has failed or is on hold: beside that, whatever else a resource waits
+/// for does not matter. Empty: there is none nearby.
+fn way_to_failure(state: &StateMachine, id: ResourceId) -> Vec<ResourceId> {
+    let mut reached_from = HashMap::new();
+    let mut open = VecDeque::from([id]);
+    let mut looked_at = 0;
+    while let Some(at) = open.pop_front().filter(|_| looked_at < SEARCHED) {
+        looked_at += state.requires(at).len();
+        let mut required: Vec<_> = unsettled(state, at).collect();
+        required.retain(|(.., id)| !reached_from.contains_key(id));
+        reached_from.extend(required.iter().map(|(.., id)| (*id, at)));
+        let worst = required.iter().min();
+        if let Some((.., failed)) = worst.filter(|(weighs, ..)| *weighs <= weight(Phase::Failed)) {
+            let up = successors(Some(*failed), |id| reached_from.get(id).copied());
+            let mut way: Vec<ResourceId> = up.take_while(|step| *step != id).collect();
+            way.reverse();
+            return way;
+        }
+        required.retain(|(weighs, ..)| *weighs == weight(Phase::Waiting));
+        open.extend(required.into_iter().map(|(.., id)| id));
+    }
+    Vec::new()
+}
+
+fn blockers(state: &StateMachine, id: ResourceId, first: Option<ResourceId>) -> Vec<String> {
     let mut all: Vec<_> = unsettled(state, id).collect();
-    all.sort_unstable();
+    all.sort_unstable_by_key(|(weighs, name, id)| (Some(*id) != first, *weighs, *name));
     let named = all.into_iter().take(NAMED);
     named.map(|(_, name, _)| name.to_string()).collect()
 }
 
-/// The first of its blockers.
+/// The first of its blockers, where none leads to a failure.
 fn unsettled_below(state: &StateMachine, id: ResourceId) -> Option<ResourceId> {
     unsettled(state, id).min().map(|(.., id)| id)
 }

@@ -172,6 +172,19 @@ async fn a_paused_stack_starts_nothing_until_it_is_resumed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_deletion_can_be_paused() {
+    let stage = Stage::new(DESK).await;
+    let browser = &stage.browser;
+    let slow = "resources: { slow: { type: Anneal::Command, properties: { create: ['true'], delete: [sleep, '600'] } } }";
+    stage.declare("up work", slow);
+    stage.anneal("stack delete work");
+    browser.press("work").await;
+    browser.press("Pause").await;
+    browser.lists("h1 ~ .badge", &["deleting", "paused"]).await;
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_page_outlives_its_member_and_what_that_left_in_doubt_is_resolved() {
     let mut stage = Stage::new(DESK).await;
     let browser = &stage.browser;

@@ -98,6 +98,7 @@ async fn drift_that_somebody_else_has_found_is_shown_beside_what_was_declared() 
     browser.press("page").await;
     browser.lists(".differs td", &["one", other]).await;
     browser.sees_in(".sides", "before it drifted").await;
+    browser.sees("when it was first seen to differ").await;
 
     stage.write("page", "three");
     browser.press("Check").await;
@@ -105,6 +106,25 @@ async fn drift_that_somebody_else_has_found_is_shown_beside_what_was_declared() 
     stage.write("page", "one");
     stage.anneal("stack check site");
     browser.lists(".differs, .is-drifted", &[]).await;
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_folded_box_tells_of_drift_in_it() {
+    let stage = Stage::new(DESK).await;
+    let browser = &stage.browser;
+    let fleet = "resources:
+  disks: { type: OS::Heat::ResourceGroup, properties: { count: 130, resource_def: { type: OS::Heat::None } } }
+  one: { type: Anneal::File, properties: { path: DIR/one, content: one } }
+  two: { type: Anneal::File, properties: { path: DIR/two, content: two } }
+";
+    stage.declare("up fleet --drift report", fleet);
+    browser.press("fleet").await;
+    browser.sees_in(".box.is-settled", "2 × File").await;
+    stage.write("two", "other");
+    stage.cluster.anneal().run(&["stack", "check", "fleet"]);
+    browser.lists(".box.is-drifted .title", &["2 × File"]).await;
+    browser.sees_in(".box.is-drifted .kind", "1 drifted").await;
     stage.end().await;
 }
 
