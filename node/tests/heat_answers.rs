@@ -270,6 +270,17 @@ async fn a_config_is_told_whole_and_stays_while_it_is_deployed() {
     assert_eq!(call(&world, &delete_config, Value::Null).await.0, 204);
 }
 
+/// Asks for a deletion, again if the member was stalled.
+async fn delete(world: &World, path: &str) {
+    let begun = Instant::now();
+    loop {
+        match call(world, &format!("DELETE {path}"), Value::Null).await {
+            (204 | 404, _) => return,
+            (status, said) => assert!(status == 503 && begun.elapsed() < PATIENCE, "{said}"),
+        }
+    }
+}
+
 /// A group that an output and another resource refer to.
 fn with_a_group() -> Value {
     json!({
@@ -294,7 +305,7 @@ async fn a_nested_stack_is_shown_while_the_whole_is_deleted() {
     let path = make(&world, "shop", body, "CREATE_COMPLETE").await;
     let (_, listed) = call(&world, "GET stacks?show_nested=true", Value::Null).await;
     let [name, id] = ["stack_name", "id"].map(|key| listed["stacks"][1][key].as_str().unwrap());
-    call(&world, &format!("DELETE {path}"), Value::Null).await;
+    delete(&world, &path).await;
     until(&world, &path, "DELETE_IN_PROGRESS").await;
     for path in [
         format!("stacks/{name}/{id}"),
@@ -328,7 +339,7 @@ async fn whatever_is_asked_of_a_stack_that_goes_is_answered_or_not_found() {
             assert!(answers.contains(&status) || is_stalled, "{path}: {said}");
         };
         let deleted = async {
-            call(&world, &format!("DELETE {path}"), Value::Null).await;
+            delete(&world, &path).await;
             until(&world, &path, "DELETE_COMPLETE").await;
         };
         tokio::select! {

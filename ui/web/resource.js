@@ -136,7 +136,7 @@ function about(shown, isChecked) {
       ),
     ),
     shown.description ? el("p", {}, shown.description) : null,
-    shown.phase === "settled" && shown.reason && !isChecked
+    shown.phase === "settled" && shown.reason && !(isChecked && differencesOf(shown).length > 0)
       ? el("p", { class: "why is-on_hold" }, shown.reason)
       : null,
     el(

@@ -134,7 +134,8 @@ export function stackPage(first, signal) {
    * @param {Stack} now
    */
   function announce({ status, counts }) {
-    const text = `${ref.name} is ${plain(status)}${counts.failed > 0 ? `, ${count(counts.failed, "resource")} failed` : ""}`;
+    const failed = status === "deleted" ? 0 : counts.failed;
+    const text = `${ref.name} is ${plain(status)}${failed > 0 ? `, ${count(failed, "resource")} failed` : ""}`;
     if (text === announced) return;
     if (announced) said.textContent = text;
     announced = text;

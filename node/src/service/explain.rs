@@ -173,7 +173,8 @@ fn explain_resource(state: &StateMachine, id: ResourceId, now_ms: u64) -> Option
     let blockers = blockers(state, id, way.first().copied());
     // Down to what does not wait for anything else in the stack.
     let mut at = id;
-    for step in 0..DEPTH.max(way.len()) {
+    let steps = if way.is_empty() { DEPTH } else { way.len() };
+    for step in 0..steps {
         let next = way.get(step).copied();
         let Some(next) = next.or_else(|| unsettled_below(state, at)) else {
             break;
@@ -211,9 +212,12 @@ fn explain_resource(state: &StateMachine, id: ResourceId, now_ms: u64) -> Option
 fn way_to_failure(state: &StateMachine, id: ResourceId) -> Vec<ResourceId> {
     let mut reached_from = HashMap::new();
     let mut open = VecDeque::from([id]);
-    let mut looked_at = 0;
-    while let Some(at) = open.pop_front().filter(|_| looked_at < SEARCHED) {
-        looked_at += state.requires(at).len();
+    let mut budget = SEARCHED;
+    while let Some(at) = open.pop_front() {
+        let Some(left) = budget.checked_sub(state.requires(at).len()) else {
+            continue;
+        };
+        budget = left;
         let mut required: Vec<_> = unsettled(state, at).collect();
         required.retain(|(.., id)| !reached_from.contains_key(id));
         reached_from.extend(required.iter().map(|(.., id)| (*id, at)));

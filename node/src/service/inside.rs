@@ -22,27 +22,28 @@ impl Api {
     ) -> Result<v1::Stack, Status> {
         let resource = asked.path.trim_end_matches('/').to_owned();
         let names = (whole.namespace.clone(), whole.name.clone());
-        let shown = (whole.id, whole.revision);
+        let id = StackId(whole.id);
         let found = self.submitter.work(move |compiler, replica| {
-            let as_shown = || {
-                let now = replica.stack(&names.0, &names.1);
-                let now = now.filter(|now| (now.id.0, now.revision.0) == shown);
-                now.ok_or_else(Refused::stack_changed)
-            };
-            let now = as_shown()?;
+            let as_it_is = || replica.stack(&names.0, &names.1).filter(|now| now.id == id);
+            let now = as_it_is().ok_or_else(Refused::stack_changed)?;
             if now.deleting {
                 // Nothing is declared any more.
                 return Ok(None);
             }
             let found = compiler.inside(replica, (&names.0, &names.1), &now, &resource);
-            as_shown().and(found)
+            // Parts of two revisions need not fit together.
+            let has_moved = || as_it_is().is_none_or(|later| later.revision != now.revision);
+            match found {
+                Err(_) if has_moved() => Err(Refused::stack_changed()),
+                found => found,
+            }
         });
         let Some(found) = found.await.map_err(refused)? else {
             return Ok(whole);
         };
         let showing = Showing {
             inside: Some(&found.inside),
-            ..self.showing(StackId(whole.id), shows_made(asked))
+            ..self.showing(id, shows_made(asked))
         };
         whole.description.clone_from(&found.inside.description);
         whole.outputs = showing.outputs(&found.outputs);
