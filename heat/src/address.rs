@@ -150,7 +150,7 @@ impl Call {
         let nested = match stack.deleted_ms > 0 {
             true => None,
             false => match self.nested(stack.clone(), marked).await {
-                // It has gone just now.
+                // The whole stack has gone since it was shown.
                 Err(failure) if failure.status == StatusCode::NOT_FOUND => None,
                 nested => nested?,
             },

@@ -52,8 +52,7 @@ export function graph(stack, signal) {
     put(
       boxes,
       ...nodes.map((node, at) => {
-        const hasDrifted = node.drifted > 0;
-        const phase = hasDrifted && worst(node.counts) === "settled" ? "drifted" : worst(node.counts);
+        const phase = phaseOf(node);
         const style = {
           left: `${places[at].left}px`,
           top: `${places[at].top}px`,
@@ -74,7 +73,7 @@ export function graph(stack, signal) {
             },
             sign(phase),
             ...content(node),
-            el("span", { class: "unseen" }, hasDrifted && "drifted, ", told(node, requires[at])),
+            el("span", { class: "unseen" }, node.drifted > 0 && "drifted, ", told(node, requires[at])),
           ),
         );
       }),
@@ -171,6 +170,15 @@ export function withNames(overview) {
   return { ...overview, nodes };
 }
 
+/**
+ * Drift is shown where nothing else is to be told.
+ * @param {OverviewNode} node
+ */
+function phaseOf({ counts, drifted }) {
+  const phase = worst(counts);
+  return phase === "settled" && drifted > 0 ? "drifted" : phase;
+}
+
 /** @param {OverviewNode} node */
 const titleOf = (node) =>
   node.folded ? `${shortType(node.type)}${node.name ? ` in ${node.name}` : ""}` : node.name;
@@ -189,14 +197,11 @@ function content(node) {
       el("span", { class: "kind" }, shortType(node.type)),
     ];
   const place = node.name ? [" in ", name(node.name)] : [];
-  const phase = worst(node.counts);
+  const phase = phaseOf(node);
   // A bar does not tell one failure from a thousand.
-  const isUrgent = phase === "failed" || phase === "on_hold";
-  const how = isUrgent
-    ? el("span", { class: "badge" }, `${number(node.counts[phase])} ${plain(phase)}`)
-    : phase === "settled" && node.drifted > 0
-      ? el("span", { class: "badge" }, `${number(node.drifted)} drifted`)
-      : bar(node.counts);
+  const isUrgent = phase === "failed" || phase === "on_hold" || phase === "drifted";
+  const many = phase === "drifted" ? node.drifted : node.counts[phase];
+  const how = isUrgent ? el("span", { class: "badge" }, `${number(many)} ${plain(phase)}`) : bar(node.counts);
   return [
     el("span", { class: "title" }, `${number(node.counts.total)} × `, shortType(node.type)),
     el("span", { class: "kind" }, how, ...place),

@@ -65,8 +65,9 @@ export function resourcePanel(stack, resource, differences, signal) {
     isKnown = true;
     if (shown.phase === "in_flight") printed.wake();
     const steps = shown.phase === "settled" ? [] : await chain(stack, resource, signal);
-    put(top, ...about(shown, differences().length > 0), ...whyResource(stack, steps), resourceActions(stack, shown));
-    put(rest, ...sides(shown, differences()), ...neighbours(stack, shown));
+    const checked = differences();
+    put(top, ...about(shown, checked.length > 0), ...whyResource(stack, steps), resourceActions(stack, shown));
+    put(rest, ...sides(shown, checked), ...neighbours(stack, shown));
     return shown.phase === "settled" ? SETTLED_PAUSE_MS : MOVING_PAUSE_MS;
   }
 

@@ -63,7 +63,7 @@ const explainResource = (stack, resource, signal) =>
  * @param {number} many have drifted
  */
 export function whyDrifted(stack, found, many) {
-  const named = found.slice(0, NAMED).map((it) => reasonOf(stack, [it.name], "drifted", it.reason));
+  const named = found.map((it) => reasonOf(stack, [it.name], "drifted", it.reason));
   const all = `${toStack(stack, "resources")}?phase=drifted`;
   return [
     named.length > 0 && el("ul", { class: "reasons" }, ...named),

@@ -42,21 +42,21 @@ async fn whole<Chunks>(ask: impl Fn() -> Chunks) -> Result<Vec<u8>, Status>
 where
     Chunks: Future<Output = Result<Response<Streaming<v1::TextChunk>>, Status>>,
 {
-    let mut attempts = 1..ATTEMPTS;
-    loop {
-        let mut chunks = ask().await?.into_inner();
-        let mut text = Vec::new();
-        loop {
-            match chunks.message().await {
-                Ok(Some(chunk)) => text.extend_from_slice(&chunk.data),
-                Ok(None) => return Ok(text),
-                Err(status) if status.code() == Code::Unavailable && attempts.next().is_some() => {
-                    break;
-                }
-                Err(status) => return Err(status),
-            }
+    for _ in 1..ATTEMPTS {
+        match joined(ask().await?.into_inner()).await {
+            Err(status) if status.code() == Code::Unavailable => {}
+            text => return text,
         }
     }
+    joined(ask().await?.into_inner()).await
+}
+
+async fn joined(mut chunks: Streaming<v1::TextChunk>) -> Result<Vec<u8>, Status> {
+    let mut text = Vec::new();
+    while let Some(chunk) = chunks.message().await? {
+        text.extend_from_slice(&chunk.data);
+    }
+    Ok(text)
 }
 
 fn unreadable(why: impl std::fmt::Display) -> Failure {

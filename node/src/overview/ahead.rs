@@ -13,7 +13,7 @@ use crate::replica::Replica;
 
 /// A large stack whose shape was found.
 struct Folded {
-    /// What is held is not forgotten.
+    /// Held, so that pictures of other stacks do not displace the shape.
     _place: Place,
     /// The fewest resources that it was seen with since: those that have come after them are not in the shape.
     fewest: u64,

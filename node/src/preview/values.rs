@@ -98,7 +98,7 @@ pub(crate) fn has_hidden_parameters(replica: &Replica, stack: StackId) -> bool {
             None => Some(Default::default()),
         },
     );
-    // What has gone meanwhile, or can't be read, is not shown.
+    // Parameters that have gone with their stack, or can't be read, count as hidden.
     let Some(parameters) = parameters else {
         return true;
     };

@@ -246,7 +246,7 @@ fn unsettled_below(state: &StateMachine, id: ResourceId) -> Option<ResourceId> {
     unsettled(state, id).min().map(|(.., id)| id)
 }
 
-/// What a resource requires and is not settled, each after its weight and name.
+/// The requirements of a resource that are not settled, each after its weight and name.
 fn unsettled(
     state: &StateMachine,
     id: ResourceId,

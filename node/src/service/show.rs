@@ -116,7 +116,7 @@ impl Api {
         Ok(resource)
     }
 
-    /// What a resource is made from, or is to be, with secrets masked. `None`: nothing was made of it, or nothing is to be.
+    /// The properties that a resource is made from, or is to be, with secrets masked. `None`: nothing was made of it, or nothing is to be.
     fn properties_of(
         &self,
         stack: StackId,

@@ -51,9 +51,8 @@ pub(crate) use receive::AUTHOR_LIMIT;
 pub use receive::{
     Received, Receiver, Text, author, check_name, is_by_cluster, namespace, request_id,
 };
-pub(crate) use refusal::STACK_CHANGED;
-pub(crate) use refusal::unsure;
 pub use refusal::{Invalid, Refused, TooLarge, Unavailable};
+pub(crate) use refusal::{STACK_CHANGED, unsure};
 pub use rollback::rollback_difference;
 pub(crate) use rollback::{Then, then};
 pub use stage::KNOWN_BYTES;

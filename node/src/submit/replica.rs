@@ -153,8 +153,8 @@ impl Stored for Replica {
 }
 
 impl Replica {
-    /// What a digest stands for that was read from memory some time ago. It lives only as long as something refers to it, so
-    /// its absence is a fault (`None`) only if memory still has it at the same moment.
+    /// The blob or definition of a digest that was read from memory some time ago. Its row lives only as long as something refers
+    /// to it, so its absence is a fault (`None`) only if memory still has it at the same moment.
     fn content<T>(
         &self,
         is_kept: impl FnOnce(&StateMachine) -> bool,
