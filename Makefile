@@ -23,9 +23,8 @@ PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 export CARGO_TARGET_DIR ?= $(CURDIR)/target
 CHAOS_DIR = $(CARGO_TARGET_DIR)/chaos
 
-# What is selected is the same each time, so that nothing is compiled twice: dependencies are built with the features that all
-# of it needs together.
-ALL = --locked --workspace --features anneal/failpoints
+# Every debug build selects the same features, so that no dependency is compiled twice.
+ALL = --locked --workspace --all-features
 
 # Said where nothing was built yet: PROFILE,MINUTES
 first-build = @[ -d "$(CARGO_TARGET_DIR)/$(1)/deps" ] || \
@@ -69,10 +68,10 @@ container: $(if $(ANNEAL),,build) ## an image of a member, by podman, buildah or
 package-test: $(if $(ANNEAL),,build) ## try package, tarball and image as a user would; FROM_GIT=yes: cargo install too
 	@package=$$($(deb)) && tarball=$$($(tarball)) && CARGO="$(CARGO)" scripts/package-test.sh "$$package" "$$tarball"
 
-test: ## run every test, and say at the end which failed and how to run them alone
+test: ## run every test; CRATE=node runs one crate, ONLY=members:: the tests with that in their name
 	@scripts/setup.sh chromium chromium-driver
 	$(call first-build,debug)
-	@CARGO="$(CARGO)" scripts/test.sh
+	@CARGO="$(CARGO)" scripts/test.sh "$$CRATE" "$$ONLY"
 
 openstack-cloud:
 	@[ -n "$$OS_CLOUD$$OS_AUTH_URL$(STAND_IN)" ] || { echo "This needs an OpenStack cloud: set OS_CLOUD to one of clouds.yaml, or source an openrc file."; exit 1; }
@@ -89,7 +88,7 @@ verify: ## format, clippy, types of the pages, architecture lints, docs, code ma
 	@tsc --project ui
 	@$(CARGO) clippy $(ALL) --all-targets -- -D warnings
 	@RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(ALL) --no-deps --document-private-items --quiet
-	@$(CARGO) test $(ALL) --test architecture
+	@$(CARGO) test --locked --all-features -p anneal-tests -p anneal-test-features --test it architecture::
 	@echo "verify: all good"
 
 fix: setup ## repair what format and clippy can repair
@@ -194,15 +193,15 @@ mutants: setup ## break the code on purpose; each break must be noticed: ONLY=na
 		--report "$(CARGO_TARGET_DIR)/mutants.json"
 
 sim: setup ## random histories of the state machine, and some under the dispatcher: SEEDS=100000
-	@ANNEAL_SIM_SEEDS=$(SEEDS) $(CARGO) test --release --locked -p anneal-statemachine --test simulation -- --nocapture
-	@ANNEAL_SIM_SEEDS=$$(( ($(SEEDS) + 19) / 20 )) $(CARGO) test --release --locked -p anneal-node --test dispatch -- --nocapture
+	@ANNEAL_SIM_SEEDS=$(SEEDS) $(CARGO) test --release --locked -p anneal-statemachine --test it -- simulation:: --nocapture
+	@ANNEAL_SIM_SEEDS=$$(( ($(SEEDS) + 19) / 20 )) $(CARGO) test --release --locked -p anneal-node --test it -- dispatch:: --nocapture
 
 soak: setup ## three members busy for SOAK=30 minutes: are memory, disk and descriptors flat?
 	@$(CARGO) build --release --locked -p anneal --bin anneal
 	@$(CARGO) run --release --locked -p anneal-tests --bin soak -- --minutes $(SOAK) --report "$(CARGO_TARGET_DIR)/soak.json"
 
 storm: setup ## proposals, purges and checkpoints at the highest rate: STORM=150
-	@ANNEAL_STORM_SECONDS=$(STORM) $(CARGO) test --release --locked -p anneal-node --test storm -- --nocapture
+	@ANNEAL_STORM_SECONDS=$(STORM) $(CARGO) test --release --locked -p anneal-node --test it -- storm:: --nocapture
 
 record-release: build ## keep what this release writes among the tests' data, for later ones: NAME=0.2.0
 	@scripts/record-release.sh "$(NAME)" "$(CARGO_TARGET_DIR)/release/anneal"

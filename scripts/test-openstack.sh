@@ -1,22 +1,23 @@
 #!/usr/bin/env bash
-# What is tested on a real OpenStack cloud: test-openstack.sh [FLAGS OF cargo test]. OS_CLOUD names it, in clouds.yaml. First the
+# What is tested on a real OpenStack cloud: test-openstack.sh [FLAGS OF THE TEST BINARY]. OS_CLOUD names it, in clouds.yaml. First the
 # provider and whole stacks, and what only administrators make if OS_ADMIN_CLOUD names the same cloud with their credentials. Then,
 # where the users `demo` and `admin` have the password `secret` (as in a cloud that is there for tests) and its openrc file was
 # sourced too, the stand-in is held against the real services.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 cargo=${CARGO:-cargo}
-all=(--locked --workspace --features anneal/failpoints)
+all=(--locked --all-features -p anneal-test-features)
 
-ANNEAL_TEST_CLOUD=$OS_CLOUD ANNEAL_TEST_ADMIN_CLOUD=${OS_ADMIN_CLOUD:-} \
-  "$cargo" test "${all[@]}" --no-fail-fast --test drift --test lives --test lost --test types --test openstack "$@"
-status=$?
+export ANNEAL_TEST_CLOUD=$OS_CLOUD ANNEAL_TEST_ADMIN_CLOUD=${OS_ADMIN_CLOUD:-}
+status=0
+"$cargo" test "${all[@]}" -p anneal-openstack --test it -- drift:: lives:: lost:: types:: "$@" || status=$?
+"$cargo" test "${all[@]}" -p anneal-tests --test it -- openstack:: "$@" || status=$?
 
 if [ "${OS_PASSWORD:-}" != secret ] || [ -z "${OS_AUTH_URL:-}" ]; then
   echo "The stand-in is not compared with this cloud: that takes the openrc file of one that is there for tests."
   exit $status
 fi
-"$cargo" build "${all[@]}" --bin openstack-stand-in || exit
+"$cargo" build "${all[@]}" -p anneal-openstack-stand-in --bin openstack-stand-in || exit
 coproc stand_in { exec "${CARGO_TARGET_DIR:-target}/debug/openstack-stand-in"; }
 trap 'kill "$stand_in_PID" 2>/dev/null' EXIT
 read -r url <&"${stand_in[0]}"

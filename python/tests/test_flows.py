@@ -129,11 +129,24 @@ class Programs(unittest.TestCase):
             time.sleep(0.1)
 
     def test_what_was_not_begun_is_not_begun_after_a_change(self) -> None:
-        path = program("release", 'with anneal.flow("release") as f: write(sys.argv[1], slow(1)["text"])\nf.wait()')
+        body = """
+            @anneal.step
+            def gated():
+                (here / "begun").touch()
+                while not (here / "go").exists(): time.sleep(0.02)
+                time.sleep(1)
+                return "text"
+            with anneal.flow("release") as f: write(sys.argv[1], gated())
+            f.wait()
+            """
+        path = program("release", body)
         first = subprocess.Popen([sys.executable, str(path), "prod"])
-        time.sleep(0.7)
+        while not path.with_name("begun").exists():
+            assert first.poll() is None, "the program exited before its first step"
+            time.sleep(0.02)
         first.kill()
         first.wait()
+        path.with_name("go").touch()
         ended = run(path, "staging")
         assert ended.returncode == 0, ended.stderr
         assert not (path.parent / "prod").exists()

@@ -5,8 +5,6 @@ use std::{
     io::{BufRead as _, BufReader},
     os::unix::process::CommandExt as _,
     process::{Child, Command, Stdio},
-    thread,
-    time::{Duration, Instant},
 };
 
 use reqwest::Method;
@@ -14,11 +12,10 @@ use rustix::process::{Pid, Signal, geteuid, kill_process_group};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::PATIENCE;
+use crate::{PATIENCE, eventually_async, poll};
 
 /// Debian's packages `chromium` and `chromium-driver`; `make test` installs them.
 const DRIVER: &str = "chromedriver";
-const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// It asks nobody but the pages that it is led to.
 const ALONE: [&str; 10] = [
@@ -59,10 +56,10 @@ impl Drop for Browser {
         let _ = kill_process_group(Pid::from_child(&self.driver), Signal::KILL);
         let _ = self.driver.wait();
         // Only the driver can be waited for, and the others may be in the middle of making a file.
-        let (home, since) = (self.home.path(), Instant::now());
-        while fs::remove_dir_all(home).is_err() && home.exists() && since.elapsed() < PATIENCE {
-            thread::park_timeout(LOOK_EVERY);
-        }
+        let home = self.home.path();
+        let _ = poll(PATIENCE, || {
+            fs::remove_dir_all(home).is_ok() || !home.exists()
+        });
     }
 }
 
@@ -171,24 +168,19 @@ impl Browser {
 
     /// Waits until an expression of JavaScript has this value.
     pub async fn until(&self, expression: &str, wanted: impl Into<Value>) {
-        let (wanted, since) = (wanted.into(), Instant::now());
+        let wanted = wanted.into();
         let script = json!({ "script": format!("return {expression}"), "args": [] });
-        loop {
-            // It may fail while a page loads.
-            let is = self
+        eventually_async(&format!("{expression} is {wanted}"), async || {
+            // Scripts can fail while a page loads.
+            match self
                 .ask(Method::POST, "/execute/sync", script.clone())
-                .await;
-            if is.as_ref() == Ok(&wanted) {
-                return;
+                .await
+            {
+                Ok(value) if value == wanted => Ok(()),
+                other => Err(self.with_page_text(format!("{other:?}")).await),
             }
-            if since.elapsed() > PATIENCE {
-                panic!(
-                    "{expression} is {is:?}, not {wanted}, in:\n{}",
-                    self.text().await
-                );
-            }
-            tokio::time::sleep(LOOK_EVERY).await;
-        }
+        })
+        .await;
     }
 
     /// What a command of Chromium's DevTools protocol answers.
@@ -255,8 +247,7 @@ impl Browser {
 
     /// Does something with an element, once there is one that lets it: a page may put another in its place in between.
     async fn act(&self, path: &str, action: &str, with: Value) {
-        let since = Instant::now();
-        loop {
+        eventually_async(&format!("{action} {path}"), async || {
             let sought = json!({ "using": "xpath", "value": path });
             let done = match self.ask(Method::POST, "/element", sought).await {
                 Ok(found) => {
@@ -267,13 +258,19 @@ impl Browser {
                 Err(error) => Err(error),
             };
             match done {
-                Ok(_) => return,
-                Err(error) if since.elapsed() > PATIENCE => {
-                    panic!("{action} {path}: {error} in:\n{}", self.text().await)
-                }
-                Err(_) => tokio::time::sleep(LOOK_EVERY).await,
+                Ok(_) => Ok(()),
+                Err(error) => Err(self.with_page_text(error).await),
             }
-        }
+        })
+        .await;
+    }
+
+    /// Appends the page's text, if available, to the message of a failed wait.
+    async fn with_page_text(&self, message: String) -> String {
+        let script = json!({ "script": "return document.body.innerText", "args": [] });
+        let text = self.ask(Method::POST, "/execute/sync", script).await;
+        let text = text.unwrap_or_default();
+        format!("{message} in:\n{}", text.as_str().unwrap_or_default())
     }
 }
 

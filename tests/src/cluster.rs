@@ -113,11 +113,13 @@ impl Cluster {
                 .map(|m| m.address().to_owned())
                 .collect(),
             flags,
-            namespace: self
-                .network
-                .as_ref()
-                .map(|network| network.namespace(position)),
-            openstack: [&self.openstack, variables].concat(),
+            wrapper: self.network.as_ref().map_or_else(Vec::new, |network| {
+                let namespace = network.namespace(position);
+                ["ip", "netns", "exec", &namespace]
+                    .map(str::to_owned)
+                    .into()
+            }),
+            variables: [&self.openstack, variables].concat(),
         };
         let member = MemberProcess::start_as(self.build.clone(), launch, "");
         self.members.push(member);

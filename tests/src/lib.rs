@@ -17,14 +17,15 @@ mod network;
 mod objects;
 pub mod openstack;
 mod plugins;
-mod process;
 mod python;
-mod shell;
 mod small_disk;
 pub mod soak;
-mod wait;
 mod wal;
 
+pub use anneal_test_support::{
+    Anneal, Answer, Build, Daemon, Launch, MemberProcess, PATIENCE, Variables, binary, eventually,
+    eventually_async, failpoints, free_address, free_port, poll, provider, write_executable,
+};
 pub use browser::{Browser, ENTER, TAB};
 pub use chance::Chance;
 pub use cluster::Cluster;
@@ -33,9 +34,6 @@ pub use interrupt::interrupted;
 pub use network::Network;
 pub use objects::Objects;
 pub use plugins::Plugins;
-pub use process::{Build, Launch, MemberProcess, Variables};
 pub use python::python;
-pub use shell::{Anneal, Answer, binary, failpoints, provider};
 pub use small_disk::SmallDisk;
-pub use wait::{PATIENCE, eventually, free_port};
 pub use wal::{Damage, Wal};

@@ -21,7 +21,7 @@ use openstack_sdk::{
 use serde_json::{Map, Value, json};
 
 pub(crate) use self::find::{Kind, NETWORK, PORT, SERVER, SUBNET, VOLUME};
-use crate::{Variables, process::of_openstack};
+use crate::Variables;
 
 /// Names a cloud of `clouds.yaml`, for tests that otherwise use the stand-in.
 pub const TEST_CLOUD: &str = "ANNEAL_TEST_CLOUD";
@@ -98,7 +98,7 @@ impl OpenStack {
     /// # Errors
     /// When it names none, or that one lets nobody in.
     pub async fn of_environment() -> Result<Self, String> {
-        let variables = of_openstack();
+        let variables = anneal_test_support::openstack_variables();
         let value = |wanted: &str| {
             let mut found = variables.iter().filter(|(name, _)| name == wanted);
             found.next().map(|(_, value)| value.clone())
@@ -123,7 +123,7 @@ impl OpenStack {
         let config = file.get_cloud_config(name);
         let config = config.map_err(|error| error.to_string())?;
         let config = config.ok_or_else(|| format!("clouds.yaml has no cloud {name}"))?;
-        let mut variables = of_openstack();
+        let mut variables = anneal_test_support::openstack_variables();
         variables.retain(|(variable, _)| variable != "OS_CLOUD");
         variables.push(("OS_CLOUD".to_owned(), name.to_owned()));
         Self::connect(None, variables, &config).await

@@ -22,6 +22,9 @@ pub fn python(name: &str, packages: &str) -> Result<PathBuf, String> {
         .expect("it is in a target directory");
     let place = target.join(name);
     let python = place.join("bin/python");
+    // Concurrent tests share the environment; the first one creates it.
+    let lock = fs::File::create(place.with_extension("lock")).map_err(|error| error.to_string())?;
+    lock.lock().map_err(|error| error.to_string())?;
     if fs::read_to_string(place.join(READY)).is_ok_and(|ready| ready == packages) {
         return Ok(python);
     }
@@ -38,7 +41,7 @@ pub fn python(name: &str, packages: &str) -> Result<PathBuf, String> {
         .arg(&place))?;
     let packages_only = packages.lines().filter(|line| !line.trim().is_empty());
     run(Command::new(&python)
-        .args(["-m", "pip", "install", "--quiet"])
+        .args(["-m", "pip", "install", "--quiet", "--no-compile"])
         .args(packages_only))?;
     fs::write(place.join(READY), packages).map_err(|error| error.to_string())?;
     Ok(python)

@@ -7,7 +7,7 @@ mod cluster;
 mod memory;
 mod numbers;
 mod report;
-#[path = "../../tests/dispatch/types.rs"]
+#[path = "../../tests/it/dispatch/types.rs"]
 #[allow(unreachable_pub, reason = "shared with the simulation's tests")]
 mod types;
 

@@ -27,11 +27,7 @@ pub(super) struct Pace {
 
 /// Of all members since they started.
 pub(super) fn pace(cluster: &Cluster) -> Pace {
-    let logs: Vec<String> = cluster
-        .members
-        .iter()
-        .map(crate::MemberProcess::log)
-        .collect();
+    let logs: Vec<String> = cluster.members.iter().map(|member| member.log()).collect();
     let longest = |what: &str| {
         let lines = logs.iter().flat_map(|log| log.lines());
         lines

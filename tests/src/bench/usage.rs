@@ -23,7 +23,7 @@ pub(super) struct Usage {
 impl Usage {
     pub(super) fn of(ground: &Ground) -> Result<Self, String> {
         let each = |read: fn(&MemberProcess) -> Option<u64>| each(&ground.cluster, read);
-        let ticks = each(MemberProcess::cpu_ticks);
+        let ticks = each(|member| member.cpu_ticks());
         let status = ground.json(&["cluster", "status"])?;
         let log_index = status["last_log_index"]
             .as_u64()
@@ -33,8 +33,8 @@ impl Usage {
                 .iter()
                 .map(|&ticks| ticks as f64 * TICK_SECONDS)
                 .collect(),
-            peak_kib: each(MemberProcess::peak_memory_kib),
-            bytes_written: each(MemberProcess::bytes_written).iter().sum(),
+            peak_kib: each(|member| member.peak_memory_kib()),
+            bytes_written: each(|member| member.bytes_written()).iter().sum(),
             log_index,
         })
     }

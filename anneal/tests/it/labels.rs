@@ -1,0 +1,43 @@
+//! Labels of engines: listed, and named where a resource waits for want of one.
+
+use crate::program::Member;
+use anneal_test_support::{PATIENCE, eventually};
+use serde_json::Value;
+
+const STACK: &str = "heat_template_version: 2021-04-16
+resources:
+  disk:
+    type: OS::Heat::Value
+    placement: { labels: { zone: b, disk: ssd } }
+    properties: { value: 1 }
+";
+
+#[test]
+fn a_resource_says_which_label_it_waits_for() {
+    let directory = tempfile::tempdir().expect("a directory");
+    std::fs::write(directory.path().join("s.yaml"), STACK).expect("a template");
+    let template = directory.path().join("s.yaml").display().to_string();
+    let member = Member::start(directory.path(), &["zone=a", "disk=ssd"]);
+
+    let engines = member.ask(&["engine", "list", "-o", "json"]);
+    let engines: Value = serde_json::from_str(&engines.stdout).expect("an array");
+    assert_eq!(
+        engines[0]["labels"],
+        serde_json::json!(["zone=a", "disk=ssd"])
+    );
+
+    let created = member.ask(&["stack", "create", "s", "-f", &template]);
+    assert_eq!(created.code, 0, "{}", created.stderr);
+    for question in [
+        ["resource", "explain", "s", "disk"].as_slice(),
+        &["resource", "show", "s", "disk"],
+        &["stack", "show", "s"],
+    ] {
+        eventually(&format!("{question:?} names the label"), PATIENCE, || {
+            let told = member.ask(question).stdout;
+            told.contains("has the label zone=b")
+                .then_some(())
+                .ok_or(told)
+        });
+    }
+}

@@ -1,0 +1,5 @@
+//! Integration tests of the client library.
+
+mod fake;
+mod finding_a_member;
+mod watching;

@@ -1,0 +1,154 @@
+//! Members listen elsewhere than before, one of them or all at once, and find each other again.
+
+use crate::cluster::{config, propose, register, registered, start, until_leading, until_voters};
+use anneal_node::{Config, Member};
+use anneal_test_support::{eventually_async, free_address};
+use tempfile::TempDir;
+
+/// Three voters, the first leading, with a row that says so.
+async fn three(directories: &[TempDir]) -> Vec<Member> {
+    let first = start(config(directories[0].path(), &[])).await;
+    until_leading(first.replica()).await;
+    let address = first.address().to_owned();
+    let second = start(config(directories[1].path(), &[&address])).await;
+    let third = start(config(directories[2].path(), &[&address])).await;
+    until_voters(first.replica(), 3).await;
+    propose(&[&first], register(1, "before")).await;
+    vec![first, second, third]
+}
+
+fn directories() -> Vec<TempDir> {
+    (0..3).map(|_| tempfile::tempdir().unwrap()).collect()
+}
+
+/// Every member is listed where it is, and takes part.
+async fn all_are_found(members: &[Member]) {
+    let all: Vec<&Member> = members.iter().collect();
+    propose(&all, register(2, "after")).await;
+    for member in members {
+        eventually_async("it has everything", async || {
+            member.replica().linearize().await.ok()
+        })
+        .await;
+        assert!(registered(member.replica(), 1) && registered(member.replica(), 2));
+        eventually_async("everybody is listed where it is", async || {
+            let listed = member.replica().members().await;
+            let is_there = |other: &Member| {
+                let mut listed = listed.iter();
+                listed.any(|it| it.address == other.address() && it.reachable)
+            };
+            members.iter().all(is_there).then_some(())
+        })
+        .await;
+    }
+    for member in members {
+        assert_eq!(member.replica().cluster().voters, 3);
+    }
+}
+
+async fn stop(members: Vec<Member>) {
+    for member in members {
+        member.shutdown().await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_that_has_moved_is_found_by_a_leader_that_stays() {
+    let directories = directories();
+    let mut members = three(&directories).await;
+    let term = members[0].replica().cluster().term;
+    let third = members.remove(2);
+    let before = third.address().to_owned();
+    third.shutdown().await.unwrap();
+    let moved = Config {
+        listen: Some(free_address()),
+        ..config(directories[2].path(), &[])
+    };
+    members.push(start(moved).await);
+    assert_ne!(members[2].address(), before);
+    all_are_found(&members).await;
+    assert_eq!(members[0].replica().cluster().term, term);
+    stop(members).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_move_at_once_and_are_told_where_the_others_are() {
+    let directories = directories();
+    let members = three(&directories).await;
+    let ids = [0, 1, 2].map(|n: usize| members[n].replica().member_id());
+    stop(members).await;
+    let addresses = [0, 1, 2].map(|_| free_address());
+    let peers: Vec<(u64, String)> = ids.into_iter().zip(addresses.clone()).collect();
+    let starts = directories
+        .iter()
+        .zip(addresses)
+        .map(|(directory, address)| {
+            start(Config {
+                listen: Some(address),
+                peers: peers.clone(),
+                ..config(directory.path(), &[])
+            })
+        });
+    let members = futures_util::future::join_all(starts).await;
+    all_are_found(&members).await;
+    stop(members).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_move_at_once_and_know_where_one_of_them_is() {
+    let directories = directories();
+    stop(three(&directories).await).await;
+    let first = free_address();
+    let starts = directories.iter().enumerate().map(|(n, directory)| {
+        let (listen, join) = match n {
+            0 => (first.clone(), vec![]),
+            _ => (free_address(), vec![first.as_str()]),
+        };
+        start(Config {
+            listen: Some(listen),
+            ..config(directory.path(), &join)
+        })
+    });
+    let members = futures_util::future::join_all(starts).await;
+    all_are_found(&members).await;
+    stop(members).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_that_have_changed_places_are_told_apart() {
+    let directories = directories();
+    let members = three(&directories).await;
+    let addresses = [0, 1, 2].map(|n: usize| members[n].address().to_owned());
+    stop(members).await;
+    let starts = directories.iter().enumerate().map(|(n, directory)| {
+        start(Config {
+            listen: Some(addresses[(n + 1) % 3].clone()),
+            ..config(directory.path(), &[])
+        })
+    });
+    let members = futures_util::future::join_all(starts).await;
+    all_are_found(&members).await;
+    stop(members).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn others_are_told_the_advertised_address() {
+    let directories: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
+    let listen = free_address();
+    let advertised = listen.replace("127.0.0.1", "localhost");
+    let first = start(Config {
+        listen: Some(listen.clone()),
+        advertise: Some(advertised.clone()),
+        ..config(directories[0].path(), &[])
+    })
+    .await;
+    assert_eq!(first.address(), listen);
+    until_leading(first.replica()).await;
+    let second = start(config(directories[1].path(), &[&listen])).await;
+    until_voters(first.replica(), 2).await;
+    let listed = second.replica().members().await;
+    let found = listed.iter().find(|member| member.address == advertised);
+    assert!(found.is_some_and(|member| member.reachable), "{listed:?}");
+    second.replica().linearize().await.unwrap();
+    stop(vec![first, second]).await;
+}

@@ -1,0 +1,268 @@
+//! What a member writes is encrypted, if it has a key: also what was there before, and what others send.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use crate::cluster::{FAKE, config, propose, register, small_log, start, until_leading};
+use anneal_node::{Config, Member, member::KeySource, replica::Replica};
+use anneal_provider::Registry;
+use anneal_test_support::eventually_async;
+
+/// In the environment of the process that dies: where its member lives.
+#[cfg(feature = "failpoints")]
+const DIRECTORY: &str = "ANNEAL_TEST_ENCRYPTED_DIRECTORY";
+const SECRET: &str = "correct-horse-battery-staple";
+/// Enough for a checkpoint and a purge.
+const ENTRIES: u64 = 120;
+
+fn key(letter: char) -> String {
+    letter.to_string().repeat(40)
+}
+
+fn encrypted(directory: &Path, join: &[&str], key: &str) -> Config {
+    let mut config = plain(directory, join);
+    config.encryption = Some(KeySource::Text(key.into()));
+    config
+}
+
+fn with(key: Option<&str>, directory: &Path, join: &[&str]) -> Config {
+    match key {
+        Some(key) => encrypted(directory, join, key),
+        None => plain(directory, join),
+    }
+}
+
+fn plain(directory: &Path, join: &[&str]) -> Config {
+    let mut config = config(directory, join);
+    config.replica.limits = small_log();
+    config
+}
+
+/// The files under a directory that hold the secret.
+fn leaks(directory: &Path) -> Vec<PathBuf> {
+    let mut leaks = Vec::new();
+    for entry in fs::read_dir(directory).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            leaks.extend(self::leaks(&path));
+        } else if fs::read(&path).is_ok_and(|bytes| holds_secret(&bytes)) {
+            leaks.push(path);
+        }
+    }
+    leaks
+}
+
+fn holds_secret(bytes: &[u8]) -> bool {
+    let secret = SECRET.as_bytes();
+    bytes.windows(secret.len()).any(|part| part == secret)
+}
+
+/// Has the member write secrets until it has made a checkpoint and purged its log.
+async fn work(member: &Member) {
+    until_leading(member.replica()).await;
+    let purged = member.replica().cluster().purged_index;
+    for number in 0..ENTRIES {
+        propose(&[member], register(number % 30, SECRET)).await;
+    }
+    eventually_async("the log is purged", async || {
+        (member.replica().cluster().purged_index > purged.max(50)).then_some(())
+    })
+    .await;
+}
+
+fn has_secrets(replica: &Replica) -> bool {
+    let has = |number| {
+        replica.read(|state| {
+            let engine = state.engine(FAKE + number);
+            engine.is_some_and(|engine| *engine.row.address == *SECRET)
+        })
+    };
+    (0..30).all(has)
+}
+
+async fn error_of_start(config: Config) -> String {
+    let started = crate::cluster::try_start(config, Registry::empty()).await;
+    started.err().expect("it starts").to_string()
+}
+
+/// The names of what is in a directory.
+fn names(directory: &Path) -> Vec<String> {
+    let entries = fs::read_dir(directory).unwrap();
+    let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let mut names: Vec<_> = names.collect();
+    names.sort();
+    names
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_secret_is_in_no_byte_of_the_directory() {
+    let directory = tempfile::tempdir().unwrap();
+    for _ in 0..2 {
+        let member = start(encrypted(directory.path(), &[], &key('a'))).await;
+        work(&member).await;
+        assert_eq!(leaks(directory.path()), Vec::<PathBuf>::new());
+        member.shutdown().await.unwrap();
+        assert_eq!(leaks(directory.path()), Vec::<PathBuf>::new());
+    }
+    let member = start(encrypted(directory.path(), &[], &key('a'))).await;
+    assert!(has_secrets(member.replica()));
+    member.shutdown().await.unwrap();
+
+    for (config, why) in [
+        (plain(directory.path(), &[]), "is encrypted"),
+        (
+            encrypted(directory.path(), &[], &key('b')),
+            "encrypted with another one",
+        ),
+        (encrypted(directory.path(), &[], "short"), "at least 32"),
+    ] {
+        let error = error_of_start(config).await;
+        assert!(error.contains(why), "{error}");
+        assert!(error.contains("--encryption-key-file"), "{error}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_plain_directory_is_encrypted_once() {
+    let directory = tempfile::tempdir().unwrap();
+    let member = start(plain(directory.path(), &[])).await;
+    work(&member).await;
+    member.shutdown().await.unwrap();
+    for part in ["raft", "state", "checkpoints"] {
+        assert!(!leaks(&directory.path().join(part)).is_empty(), "{part}");
+    }
+    let (state, checkpoints) = (
+        directory.path().join("state"),
+        directory.path().join("checkpoints"),
+    );
+    let before = names(&state);
+
+    let member = start(encrypted(directory.path(), &[], &key('a'))).await;
+    until_leading(member.replica()).await;
+    assert!(has_secrets(member.replica()));
+    assert_eq!(leaks(directory.path()), Vec::<PathBuf>::new());
+    member.shutdown().await.unwrap();
+    let after = names(&state);
+    assert_ne!(after, before);
+    let checkpoint = names(&checkpoints);
+    assert_eq!(checkpoint.len(), 1);
+
+    for _ in 0..3 {
+        let member = start(encrypted(directory.path(), &[], &key('a'))).await;
+        until_leading(member.replica()).await;
+        assert!(has_secrets(member.replica()));
+        member.shutdown().await.unwrap();
+        assert_eq!(names(&state), after, "nothing is copied again");
+        assert_eq!(names(&checkpoints), checkpoint);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_is_changed_while_the_member_runs() {
+    let directory = tempfile::tempdir().unwrap();
+    let keys = tempfile::tempdir().unwrap();
+    let file = keys.path().join("key");
+    fs::write(&file, key('a')).unwrap();
+    let with_file = || Config {
+        encryption: Some(KeySource::File(file.clone())),
+        ..plain(directory.path(), &[])
+    };
+    let member = start(with_file()).await;
+    work(&member).await;
+    let encryption = member.context().encryption.clone();
+    assert!(!encryption.reload(false).await.unwrap());
+    fs::write(&file, "no key").unwrap();
+    let why = encryption.reload(false).await.unwrap_err().to_string();
+    assert!(why.contains("at least 32"), "{why}");
+    assert!(!encryption.reload(false).await.unwrap(), "it is said once");
+
+    fs::write(&file, format!("{}\n{}\n", key('b'), key('a'))).unwrap();
+    assert!(encryption.reload(false).await.unwrap());
+    assert!(!encryption.reload(true).await.unwrap());
+    work(&member).await;
+    drop(encryption);
+    member.shutdown().await.unwrap();
+
+    let error = error_of_start(encrypted(directory.path(), &[], &key('a'))).await;
+    assert!(error.contains("encrypted with another one"), "{error}");
+    fs::write(&file, key('b')).unwrap();
+    let member = start(with_file()).await;
+    until_leading(member.replica()).await;
+    assert!(has_secrets(member.replica()));
+    member.shutdown().await.unwrap();
+    assert_eq!(leaks(directory.path()), Vec::<PathBuf>::new());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_with_other_keys_or_none_take_each_other_s_checkpoints() {
+    for first_key in [Some(key('a')), None] {
+        let directory = tempfile::tempdir().unwrap();
+        let first = start(with(first_key.as_deref(), directory.path(), &[])).await;
+        work(&first).await;
+        for other_key in [Some(key('b')), None] {
+            let joined = tempfile::tempdir().unwrap();
+            let join = [first.address()];
+            let other = start(Config {
+                learner: true,
+                ..with(other_key.as_deref(), joined.path(), &join)
+            })
+            .await;
+            eventually_async("the checkpoint has come", async || {
+                has_secrets(other.replica()).then_some(())
+            })
+            .await;
+            other.shutdown().await.unwrap();
+            let leaks = leaks(joined.path());
+            assert_eq!(leaks.is_empty(), other_key.is_some(), "{leaks:?}");
+        }
+        first.shutdown().await.unwrap();
+    }
+}
+
+/// Not a test by itself: the process that dies while it encrypts its directory.
+#[cfg(feature = "failpoints")]
+#[tokio::test(flavor = "multi_thread")]
+async fn process_that_dies() {
+    let Ok(directory) = std::env::var(DIRECTORY) else {
+        return;
+    };
+    let _armed = anneal_node::failpoint::arm();
+    let member = start(encrypted(Path::new(&directory), &[], &key('a'))).await;
+    member.shutdown().await.unwrap();
+}
+
+#[cfg(feature = "failpoints")]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_dies_while_it_encrypts_its_directory_loses_nothing() {
+    use std::{os::unix::process::ExitStatusExt, process::Command};
+
+    let directory = tempfile::tempdir().unwrap();
+    let member = start(plain(directory.path(), &[])).await;
+    work(&member).await;
+    member.shutdown().await.unwrap();
+    // In the order in which it passes them. Each start goes on where the last one died.
+    for point in [
+        "install_unnamed",
+        "checkpoint_unflushed",
+        "checkpoint_unnamed",
+        "checkpoint_named",
+        "checkpoint_half_removed",
+    ] {
+        let this = std::env::current_exe().unwrap();
+        let ended = Command::new(this)
+            .args(["encryption::process_that_dies", "--exact", "--nocapture"])
+            .env(DIRECTORY, directory.path())
+            .env("FAILPOINTS", format!("{point}=return(die)"))
+            .output()
+            .unwrap();
+        let said = String::from_utf8_lossy(&ended.stderr);
+        assert_eq!(ended.status.signal(), Some(9), "{point}: {said}");
+    }
+    let member = start(encrypted(directory.path(), &[], &key('a'))).await;
+    until_leading(member.replica()).await;
+    assert!(has_secrets(member.replica()));
+    member.shutdown().await.unwrap();
+    assert_eq!(leaks(directory.path()), Vec::<PathBuf>::new());
+}

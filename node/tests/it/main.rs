@@ -1,0 +1,35 @@
+//! Integration tests of a cluster member.
+
+mod addresses;
+mod callers;
+mod certificate;
+mod cluster;
+mod digests;
+mod dispatch;
+mod encryption;
+mod engine;
+mod engine_converge;
+mod engine_failover;
+mod golden;
+mod heat_answers;
+mod heat_pages;
+mod hostile_bytes;
+mod levels;
+mod listener;
+mod members;
+mod others_objects;
+mod providers;
+mod restart;
+mod rolled_back;
+mod samples;
+mod scaling;
+mod service;
+mod service_changes;
+mod service_cluster;
+mod service_operations;
+mod service_preview;
+mod service_reads;
+mod signals;
+mod storm;
+mod web;
+mod who_may_call;

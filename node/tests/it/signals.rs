@@ -1,0 +1,222 @@
+//! Signals, wait conditions and hooks, over the wire of a one-member cluster.
+
+use crate::service::{World, id, template, up};
+use anneal_client::{Error, Read, RequestId, ResourceName, StackName, Submission, Text, v1};
+use anneal_proto::v1::signals_client::SignalsClient;
+use anneal_test_support::eventually_async;
+use serde_json::json;
+use tonic::{Code, Request};
+
+fn resource(name: &str) -> ResourceName {
+    ResourceName::new(StackName::new("web"), name)
+}
+
+/// `app` is made once the handle was signalled twice.
+const WAIT: &str = "
+resources:
+  handle: { type: OS::Heat::WaitConditionHandle, metadata: { tier: web } }
+  ready:
+    type: OS::Heat::WaitCondition
+    properties: { handle: { get_resource: handle }, count: 2, timeout: 3600 }
+  app:
+    type: OS::Heat::Value
+    properties: { value: { get_attr: [ready, data] } }
+outputs:
+  said: { value: { get_attr: [app, value] } }
+";
+
+async fn shown(world: &World, name: &str) -> v1::Resource {
+    let read = Read {
+        show_secrets: true,
+        ..Read::default()
+    };
+    let shown = world.client.show_resource(&resource(name), read).await;
+    shown.unwrap()
+}
+
+/// Waits until a resource is as it should be.
+async fn until(world: &World, name: &str, is: impl Fn(&v1::Resource) -> bool) -> v1::Resource {
+    eventually_async(&format!("{name} reaches the expected state"), async || {
+        let shown = shown(world, name).await;
+        is(&shown).then_some(shown)
+    })
+    .await
+}
+
+fn attribute(resource: &v1::Resource, name: &str) -> String {
+    let mut attributes = resource.attributes.iter();
+    let found = attributes.find(|attribute| attribute.name == name);
+    let json = &found.unwrap_or_else(|| panic!("no {name}")).json;
+    serde_json::from_str(json).unwrap()
+}
+
+fn last_action(resource: &v1::Resource) -> (&str, &str) {
+    (&resource.last_action, &resource.last_action_status)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_waits_goes_on_with_the_signals_of_whoever_has_the_token() {
+    let world = World::with(|config| config.signal_url = Some("https://anneal.test".into())).await;
+    let reply = world.up("web", &template(WAIT)).await.unwrap();
+    let waits = until(&world, "ready", |it| it.awaits_signal).await;
+    assert_eq!(waits.phase, "waiting");
+    assert_eq!(last_action(&waits), ("create", "in_progress"));
+    assert!(
+        waits.reason.starts_with("waits for a signal, for"),
+        "{}",
+        waits.reason
+    );
+    assert_eq!(shown(&world, "app").await.phase, "waiting");
+    assert_eq!(world.show("web").await.status, "converging");
+
+    let handle = shown(&world, "handle").await;
+    let token = attribute(&handle, "token");
+    let command = attribute(&handle, "curl_cli");
+    assert!(
+        command.contains(&token) && command.ends_with(" https://anneal.test/v1/signal"),
+        "{command}"
+    );
+    let hidden = world
+        .client
+        .show_resource(&resource("handle"), Read::default())
+        .await
+        .unwrap();
+    let told = hidden
+        .attributes
+        .iter()
+        .filter(|it| it.json.contains(&token));
+    assert!(
+        told.clone().all(|it| it.sensitive),
+        "{:?}",
+        told.collect::<Vec<_>>()
+    );
+
+    let address = format!("http://{}", world.member.address());
+    let mut signals = SignalsClient::connect(address).await.unwrap();
+    let signal = |token: &str, request_id: &RequestId, json: &str| {
+        Request::new(v1::SignalRequest {
+            token: token.to_owned(),
+            request_id: request_id.to_string(),
+            json: json.to_owned(),
+            ..Default::default()
+        })
+    };
+    let wrong = token.replace(&token[token.len() - 4..], "____");
+    let refused = signals.send(signal(&wrong, &id(), "{}")).await.unwrap_err();
+    assert_eq!(refused.code(), Code::PermissionDenied);
+    let refused = signals
+        .send(signal(&token, &id(), "[1]"))
+        .await
+        .unwrap_err();
+    assert_eq!(refused.code(), Code::InvalidArgument);
+    // The same request twice counts once.
+    let first = id();
+    for _ in 0..2 {
+        signals
+            .send(signal(&token, &first, r#"{"data": "one"}"#))
+            .await
+            .unwrap();
+    }
+    let metadata = signals.metadata(v1::MetadataRequest {
+        token: token.clone(),
+        ..Default::default()
+    });
+    let metadata = metadata.await.unwrap().into_inner().json;
+    let metadata: serde_json::Value = serde_json::from_str(&metadata).unwrap();
+    let told = json!({"tier": "web", "1": {"data": "one"}});
+    assert_eq!(metadata, told);
+    assert!(shown(&world, "ready").await.awaits_signal);
+
+    let second = r#"{"id": "disk", "status": "SUCCESS", "data": 2}"#;
+    signals.send(signal(&token, &id(), second)).await.unwrap();
+    let stack = world.converges("web", &reply).await;
+    let said: String = serde_json::from_str(&stack.outputs[0].json).unwrap();
+    assert_eq!(said, r#"{"1":"one","disk":2}"#);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failure_that_is_signalled_is_told_and_a_later_attempt_waits_anew() {
+    let world = World::new().await;
+    world.up("web", &template(WAIT)).await.unwrap();
+    until(&world, "ready", |it| it.awaits_signal).await;
+    let signal = async |json: &str| {
+        let handle = resource("handle");
+        world.client.signal_resource(&id(), &handle, "", json).await
+    };
+    signal(r#"{"status": "FAILURE", "reason": "no disk"}"#)
+        .await
+        .unwrap();
+    let failed = until(&world, "ready", |it| it.phase == "failed").await;
+    assert!(failed.reason.contains("no disk"), "{}", failed.reason);
+    assert_eq!(last_action(&failed), ("create", "failed"));
+    let refused = world
+        .client
+        .signal_resource(&id(), &resource("ready"), "", "{}")
+        .await
+        .unwrap_err();
+    assert!(
+        refused.to_string().contains("takes no signals"),
+        "{refused}"
+    );
+
+    world
+        .client
+        .retry_resource(&id(), &resource("ready"))
+        .await
+        .unwrap();
+    until(&world, "ready", |it| {
+        it.awaits_signal && it.phase == "waiting"
+    })
+    .await;
+    signal("{}").await.unwrap();
+    signal("{}").await.unwrap();
+    until(&world, "app", |it| it.phase == "settled").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_resource_waits_at_its_hooks_and_what_is_restricted_stays_as_it_is() {
+    let world = World::new().await;
+    let submit = |value: &str, environment: &str| {
+        let body = format!(
+            "resources:\n  a: {{ type: OS::Heat::TestResource, properties: {{ value: {value} }} }}\n"
+        );
+        let mut submission = up("web", &template(&body));
+        let environment = format!("resource_registry: {{resources: {{{environment}}}}}");
+        submission.environments = vec![Text::new("env.yaml", environment)];
+        submission
+    };
+    let reply = world
+        .client
+        .submit(&submit("1", "\"*\": {hooks: pre-create}"))
+        .await
+        .unwrap();
+    let held = until(&world, "a", |it| it.hook == "pre-create").await;
+    assert_eq!(held.observed, "absent");
+    let clear = async |hook: &str| world.client.clear_hook(&id(), &resource("a"), hook).await;
+    let early = clear("pre-update").await;
+    assert!(matches!(early, Err(Error::Refused(_))), "{early:?}");
+    clear("pre-create").await.unwrap();
+    world.converges("web", &reply).await;
+
+    // Also where nothing changes.
+    let held: Submission = submit("1", "a: {hooks: [pre-update]}");
+    world.client.submit(&held).await.unwrap();
+    until(&world, "a", |it| it.hook == "pre-update").await;
+    assert_eq!(world.show("web").await.status, "converging");
+    clear("pre-update").await.unwrap();
+    until(&world, "a", |it| it.phase == "settled").await;
+
+    let restricted = submit("2", "a: {restricted_actions: update}");
+    world.client.submit(&restricted).await.unwrap();
+    let failed = until(&world, "a", |it| it.phase == "failed").await;
+    assert!(
+        failed.reason.contains("update is restricted for resource."),
+        "{}",
+        failed.reason
+    );
+    assert_eq!(attribute(&failed, "output"), "1");
+    let free = submit("2", "a: {restricted_actions: replace}");
+    let reply = world.client.submit(&free).await.unwrap();
+    world.converges("web", &reply).await;
+    assert_eq!(attribute(&shown(&world, "a").await, "output"), "2");
+}

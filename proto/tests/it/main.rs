@@ -1,0 +1,4 @@
+//! Integration tests of the protocol definitions.
+
+mod python;
+mod released;

@@ -1,0 +1,3 @@
+//! Integration tests of encryption at rest.
+
+mod seals;

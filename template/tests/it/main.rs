@@ -1,0 +1,10 @@
+//! Integration tests of the template compiler.
+
+mod as_people_write;
+mod catalog;
+mod delegated;
+mod golden;
+mod hostile;
+mod hostile_text;
+mod laws;
+mod patterns;

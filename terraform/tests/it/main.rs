@@ -1,0 +1,10 @@
+//! Integration tests of the Terraform provider host.
+
+mod choose;
+mod host;
+mod install;
+mod lent;
+mod servers;
+mod settings;
+mod signing;
+mod site;

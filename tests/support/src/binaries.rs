@@ -1,0 +1,96 @@
+//! Locates, and if necessary builds, the programs that tests run.
+
+use std::{
+    io::Write as _,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+    sync::OnceLock,
+};
+
+/// Returns the `anneal` binary in the running program's target directory. In a test, the binary is
+/// rebuilt first if it is stale: cargo only builds the binaries of the package under test.
+pub fn binary() -> &'static Path {
+    static BINARY: OnceLock<PathBuf> = OnceLock::new();
+    BINARY.get_or_init(|| locate("anneal", "anneal"))
+}
+
+/// Returns the Terraform provider for tests, in the same way as [`binary`].
+pub fn provider() -> &'static Path {
+    static PROVIDER: OnceLock<PathBuf> = OnceLock::new();
+    PROVIDER.get_or_init(|| locate("anneal-test-provider", "terraform-provider-rehearsal"))
+}
+
+fn locate(package: &str, name: &str) -> PathBuf {
+    let mut dir = std::env::current_exe().expect("a running program has a path");
+    dir.pop();
+    let is_test = dir.ends_with("deps");
+    if is_test {
+        dir.pop();
+    }
+    let binary = dir.join(name);
+    if is_test || !binary.exists() {
+        build(&dir, package, name);
+    }
+    binary
+}
+
+/// Builds a binary into `dir` with the same features as `make test`, so nothing is recompiled.
+fn build(dir: &Path, package: &str, name: &str) {
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    cargo
+        .args(["build", "--quiet", "--locked", "--all-features"])
+        .args(["-p", "anneal-test-features", "-p", package, "--bin", name])
+        .current_dir(env!("CARGO_MANIFEST_DIR"));
+    if dir.ends_with("release") {
+        cargo.arg("--release");
+    }
+    if let Some(target) = dir.parent() {
+        cargo.env("CARGO_TARGET_DIR", target);
+    }
+    // Cargo sets these variables for the running test. Some build scripts watch them, so passing
+    // them on would recompile most dependencies.
+    let prefixes = ["CARGO_MANIFEST_", "CARGO_PKG_"];
+    for (variable, _) in std::env::vars_os() {
+        let text = variable.to_string_lossy();
+        if prefixes.iter().any(|prefix| text.starts_with(prefix)) {
+            cargo.env_remove(variable);
+        }
+    }
+    let status = cargo.stdin(Stdio::null()).stdout(Stdio::null()).status();
+    assert!(status.expect("cargo runs").success(), "cannot build {name}");
+}
+
+/// Lists the failpoints of [`binary`].
+///
+/// # Errors
+/// Fails if the binary was built without the `failpoints` feature.
+pub fn failpoints() -> Result<Vec<String>, String> {
+    let output = Command::new(binary()).arg("failpoints").output();
+    let output = output.map_err(|error| format!("{}: {error}", binary().display()))?;
+    if !output.status.success() {
+        return Err(format!(
+            "{} is built without failpoints: build it with `cargo build -p anneal --features failpoints`",
+            binary().display()
+        ));
+    }
+    let names = String::from_utf8_lossy(&output.stdout);
+    Ok(names.lines().map(str::to_owned).collect())
+}
+
+/// Writes an executable file.
+///
+/// A child process does the writing. If this process opened the file, a concurrent test could fork
+/// and inherit the descriptor, and executing the file would fail with `ETXTBSY`.
+pub fn write_executable(path: impl AsRef<Path>, content: impl AsRef<[u8]>) {
+    let mut writer = Command::new("sh")
+        .args(["-c", r#"cat >"$0" && chmod 755 "$0""#])
+        .arg(path.as_ref())
+        .stdin(Stdio::piped())
+        .spawn()
+        .expect("sh starts");
+    let mut input = writer.stdin.take().expect("stdin is piped");
+    input.write_all(content.as_ref()).expect("cat reads");
+    drop(input);
+    let status = writer.wait().expect("sh exits");
+    assert!(status.success(), "cannot write {}", path.as_ref().display());
+}

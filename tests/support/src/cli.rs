@@ -1,0 +1,138 @@
+//! Runs the `anneal` command as a user would.
+
+use std::{
+    path::{Path, PathBuf},
+    process::{Command, Output, Stdio},
+};
+
+use serde_json::Value;
+
+use crate::{Variables, binary};
+
+/// Settings in the caller's environment that would change the command's target or output.
+const USER_SETTINGS: [&str; 13] = [
+    "ANNEAL_CONFIG",
+    "ANNEAL_ENDPOINTS",
+    "ANNEAL_NAMESPACE",
+    "ANNEAL_LOG",
+    "ANNEAL_BY",
+    "ANNEAL_MAX_RESOURCES",
+    "ANNEAL_MAX_NESTING",
+    "ANNEAL_PROGRESS_INTERVAL",
+    "ANNEAL_TLS_CA",
+    "ANNEAL_TLS_CERT",
+    "ANNEAL_TLS_KEY",
+    "COLUMNS",
+    "RUST_BACKTRACE",
+];
+
+/// Returns a command for `program` without standard input or the caller's Anneal settings.
+pub fn isolated_command(program: impl AsRef<Path>) -> Command {
+    let mut command = Command::new(program.as_ref());
+    command.stdin(Stdio::null());
+    for variable in USER_SETTINGS {
+        command.env_remove(variable);
+    }
+    command
+}
+
+/// Runs `anneal` in a fixed directory, against fixed endpoints.
+#[derive(Clone, Debug)]
+pub struct Anneal {
+    dir: PathBuf,
+    endpoints: Option<String>,
+    /// Environment variables that hold the credentials.
+    shown: Variables,
+}
+
+/// Output and exit code of a command.
+#[derive(Debug)]
+pub struct Answer {
+    /// The exit code; -1 when a signal ended it.
+    pub code: i32,
+    /// Standard output.
+    pub out: String,
+    /// Standard error.
+    pub err: String,
+}
+
+impl Anneal {
+    /// Calls from within `dir`, with no cluster named.
+    pub fn in_dir(dir: &Path) -> Self {
+        Self {
+            dir: dir.to_owned(),
+            endpoints: None,
+            shown: Variables::new(),
+        }
+    }
+
+    /// Calls against `endpoints` (HOST:PORT, comma-separated) from within `dir`.
+    pub fn against(endpoints: &str, dir: &Path) -> Self {
+        Self {
+            dir: dir.to_owned(),
+            endpoints: Some(endpoints.to_owned()),
+            shown: Variables::new(),
+        }
+    }
+
+    /// Sets the environment variables that hold the credentials.
+    #[must_use]
+    pub fn showing(mut self, variables: Variables) -> Self {
+        self.shown = variables;
+        self
+    }
+
+    /// Returns the command without running it.
+    pub fn command(&self, args: &[&str]) -> Command {
+        let mut command = isolated_command(binary());
+        command
+            .args(args)
+            .current_dir(&self.dir)
+            .env("NO_COLOR", "1")
+            .envs(self.shown.iter().cloned());
+        if let Some(endpoints) = &self.endpoints {
+            command.env("ANNEAL_ENDPOINTS", endpoints);
+        }
+        command
+    }
+
+    /// Runs the command to completion.
+    pub fn run(&self, args: &[&str]) -> Answer {
+        let Output {
+            status,
+            stdout,
+            stderr,
+        } = self.command(args).output().expect("the binary starts");
+        Answer {
+            code: status.code().unwrap_or(-1),
+            out: String::from_utf8_lossy(&stdout).into_owned(),
+            err: String::from_utf8_lossy(&stderr).into_owned(),
+        }
+    }
+
+    /// Runs the command and asserts that it succeeds.
+    pub fn ok(&self, args: &[&str]) -> Answer {
+        let answer = self.run(args);
+        assert_eq!(
+            answer.code,
+            0,
+            "anneal {}\n{}{}",
+            args.join(" "),
+            answer.out,
+            answer.err
+        );
+        answer
+    }
+
+    /// Runs the command with `-o json`. On failure, the error holds the command's output.
+    pub fn json(&self, args: &[&str]) -> Result<Value, String> {
+        let answer = self.run(&[args, &["-o", "json"]].concat());
+        if answer.code != 0 {
+            return Err(format!(
+                "exit {}: {}{}",
+                answer.code, answer.out, answer.err
+            ));
+        }
+        serde_json::from_str(&answer.out).map_err(|e| format!("{e} in {}", answer.out))
+    }
+}

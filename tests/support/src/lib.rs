@@ -1,0 +1,17 @@
+//! Shared test helpers: polling, port allocation, and launching `anneal` processes.
+//!
+//! This crate must not depend on any product crate, so that every crate's tests can use it.
+
+mod binaries;
+mod cli;
+mod daemon;
+mod ports;
+mod process;
+mod wait;
+
+pub use binaries::{binary, failpoints, provider, write_executable};
+pub use cli::{Anneal, Answer, isolated_command};
+pub use daemon::Daemon;
+pub use ports::{free_address, free_port};
+pub use process::{Build, Launch, MemberProcess, Variables, openstack_variables};
+pub use wait::{Observation, PATIENCE, eventually, eventually_async, poll, wait_for_path};

@@ -1,0 +1,64 @@
+//! Allocates loopback ports that no other test uses, in this process or another.
+
+use std::{
+    hash::{BuildHasher as _, RandomState},
+    net::{TcpListener, UdpSocket},
+    ops::Range,
+    sync::Mutex,
+};
+
+/// Lower ports are left to system services.
+const LOWEST_PORT: u16 = 12_000;
+
+/// A UDP socket on the same port number reserves each TCP port until this process exits. The
+/// reservation is visible to other test processes and does not prevent listening on TCP.
+static RESERVATIONS: Mutex<Vec<UdpSocket>> = Mutex::new(Vec::new());
+
+/// Reserves a free TCP port on loopback.
+///
+/// The port is outside the kernel's ephemeral range, so it is still free when a member restarts.
+pub fn free_port() -> u16 {
+    let ports = below_ephemeral_range();
+    let offset = RandomState::new().hash_one(()) as usize % ports.len();
+    for port in ports.clone().cycle().skip(offset).take(ports.len()) {
+        let address = ("127.0.0.1", port);
+        if let Ok(reservation) = UdpSocket::bind(address)
+            && TcpListener::bind(address).is_ok()
+        {
+            RESERVATIONS.lock().expect("not poisoned").push(reservation);
+            return port;
+        }
+    }
+    panic!("no port in {ports:?} is free")
+}
+
+/// Returns `127.0.0.1:PORT` with a port from [`free_port`].
+pub fn free_address() -> String {
+    format!("127.0.0.1:{}", free_port())
+}
+
+fn below_ephemeral_range() -> Range<u16> {
+    let range = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range");
+    let range = range.expect("the ephemeral port range is readable");
+    let first = range.split_whitespace().next();
+    let first: u16 = first.and_then(|port| port.parse().ok()).expect("a port");
+    assert!(
+        first > LOWEST_PORT,
+        "net.ipv4.ip_local_port_range starts at {first}; tests need it to start above {LOWEST_PORT}"
+    );
+    LOWEST_PORT..first
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_port_is_reserved_against_other_processes_but_accepts_a_listener() {
+        let address = free_address();
+        assert!(UdpSocket::bind(&address).is_err());
+        crate::eventually("the port accepts a listener", crate::PATIENCE, || {
+            TcpListener::bind(&address).map_err(|error| error.to_string())
+        });
+    }
+}

@@ -1,0 +1,6 @@
+//! Anneal as the host of a provider: real processes, and the simulated cloud as the witness.
+
+mod calls;
+mod keeping;
+mod stage;
+mod starting;

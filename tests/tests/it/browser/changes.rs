@@ -1,0 +1,208 @@
+//! Changes that are made in the browser.
+
+use super::stage::{DESK, GATED, Stage};
+
+/// As WebDriver writes it.
+const BACKSPACE: char = '\u{e003}';
+
+const SITE: &str = "parameters:
+  place: { type: string }
+resources:
+  page: { type: Anneal::File, properties: { path: { get_param: place }, content: one } }
+";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_is_previewed_with_its_values_approved_and_watched() {
+    let stage = Stage::new(DESK).await;
+    let (browser, site) = (&stage.browser, stage.template(SITE));
+    let place = stage.cluster.dir().join("page").display().to_string();
+    browser.press("New stack").await;
+    browser.fill("Name", "no name").await;
+    browser.sees_in(".found", "can be no stack name").await;
+    browser.fill("Name", "site").await;
+    browser.fill("stack.yaml", &site).await;
+    browser
+        .sees_in(
+            ".problems",
+            "stack.yaml:3:3 it has no value: give it one in its field",
+        )
+        .await;
+    browser.fill("place", &place).await;
+    browser.press("Preview").await;
+    browser.sees("1 created").await;
+    browser.sees_in(".plan ins", &place).await;
+    assert_eq!(stage.read("page"), None, "a preview makes nothing");
+    browser.press("Make it exactly so").await;
+    stage.shows(1, "converged").await;
+    assert_eq!(stage.read("page").as_deref(), Some("one"));
+
+    browser.press("Change…").await;
+    browser.fill("template", &site.replace("one", "two")).await;
+    // The stack has its parameter already.
+    browser.sees("No problems").await;
+    browser.press("Preview").await;
+    browser.lists(".plan dd", &["one → two"]).await;
+
+    // Somebody else is faster, and what was approved is no longer what would be done.
+    stage.declare(
+        &format!("up site -p place={place}"),
+        &SITE.replace("one", "theirs"),
+    );
+    browser.press("Change it exactly so").await;
+    browser.lists(".plan dd", &["theirs → two"]).await;
+    assert_eq!(stage.read("page").as_deref(), Some("theirs"));
+    browser.press("Change it exactly so").await;
+    stage.shows(3, "converged").await;
+    browser.sees_in(".stack-head", "in a browser").await;
+    assert_eq!(stage.read("page").as_deref(), Some("two"));
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failed_stack_goes_back_to_any_revision_with_its_difference_and_is_deleted() {
+    let stage = Stage::new(DESK).await;
+    let browser = &stage.browser;
+    let site = |content: &str| {
+        format!(
+            "resources:\n  page: {{ type: Anneal::File, properties: {{ path: DIR/page, content: {content} }} }}\n"
+        )
+    };
+    stage.declare("up site", &site("one"));
+    stage.declare("up site", &site("two"));
+    stage.visit("stacks/default/site/revisions").await;
+    browser.lists(".revisions strong", &["2", "1"]).await;
+    let broken = "  net: { type: Anneal::Command, properties: { create: [DIR/missing] } }";
+    stage.declare("stack update site", &(site("three") + broken));
+    stage.shows(3, "failed").await;
+    browser.lists(".revisions strong", &["3", "2", "1"]).await;
+
+    browser
+        .click("//li[@data-key=1]//button[.='Compare with now']")
+        .await;
+    browser.lists(".revisions dd", &["three → one"]).await;
+    browser
+        .click("//li[@data-key=1]//button[.='Go back to it…']")
+        .await;
+    browser
+        .lists(
+            "dialog :is(strong, dd)",
+            &["delete", "update", "three → one"],
+        )
+        .await;
+    browser.press("Go back").await;
+    stage.shows(4, "converged").await;
+    assert_eq!(stage.read("page").as_deref(), Some("one"));
+
+    browser.press("Delete…").await;
+    browser
+        .lists("dialog :disabled", &["Delete the stack"])
+        .await;
+    browser.fill("Type site to go on", "site").await;
+    browser.press("Delete the stack").await;
+    browser.sees("This stack was deleted").await;
+    assert_eq!(stage.read("page"), None);
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_secret_stays_unless_another_is_typed_and_a_difference_is_seen_wherever_it_is() {
+    let stage = Stage::new(DESK).await;
+    let browser = &stage.browser;
+    let site = "parameters: { word: { type: string, hidden: true, default: usual } }
+conditions: { wanted: false }
+resources:
+  page: { type: Anneal::File, properties: { path: DIR/page, content: { get_param: word } } }
+  extra: { type: OS::Heat::None, condition: wanted }
+  large: { type: OS::Heat::Value, properties: { value: 9007199254740993 } }
+";
+    stage.declare("up site -p word=sesame", site);
+    stage.declare("up site -p word=sesame", &site.replace("false", "true"));
+    stage.visit("stacks/default/site/resource/large").await;
+    browser.sees_in(".sides td", "9007199254740993").await;
+
+    browser.press("Change…").await;
+    browser.fill("word", "x").await;
+    browser.keys(&[BACKSPACE]).await;
+    browser.press("Preview").await;
+    browser.sees("Nothing would change").await;
+
+    // The plan has scrolled the tabs under the bar at the top.
+    browser.run("scrollTo(0, 0)").await;
+    browser.press("Revisions").await;
+    browser.press("Go back to it…").await;
+    browser.lists("dialog dd", &["true → false"]).await;
+    browser.sees("hidden parameters are not compared").await;
+    browser.run("history.back()").await;
+    browser.lists("dialog", &[]).await;
+    browser.press("Discard it").await;
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_paused_stack_starts_nothing_until_it_is_resumed() {
+    let stage = Stage::new(DESK).await;
+    let browser = &stage.browser;
+    stage.declare("stack create work", GATED);
+    browser.press("work").await;
+    browser.lists(".box.is-in_flight .name", &["slow"]).await;
+    // Of a first revision, going back would delete everything.
+    browser.press("Cancel…").await;
+    browser
+        .lists("label:has(:checked)", &["stays as it is, paused"])
+        .await;
+    browser.press("Leave it").await;
+
+    stage.select("slow").await;
+    browser.sees_in(".log", "under way").await;
+    browser.press("Pause").await;
+    stage.shows(1, "paused").await;
+    browser.lists(":focus", &["Resume"]).await;
+    stage.write("gate", "");
+    browser.sees_in(".log", "exit code 0").await;
+    stage.select("next").await;
+    browser.sees_in(".why", "paused").await;
+    browser.press("Resume").await;
+    stage.shows(1, "converged").await;
+
+    browser.press("Pause").await;
+    browser.lists("h1 ~ .badge", &["converged", "paused"]).await;
+    browser.press("Resume").await;
+    browser.lists("h1 ~ .badge", &["converged"]).await;
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deletion_can_be_paused() {
+    let stage = Stage::new(DESK).await;
+    let browser = &stage.browser;
+    let slow = "resources: { slow: { type: Anneal::Command, properties: { create: ['true'], delete: [sleep, '600'] } } }";
+    stage.declare("up work", slow);
+    stage.anneal("stack delete work");
+    browser.press("work").await;
+    browser.press("Pause").await;
+    browser.lists("h1 ~ .badge", &["deleting", "paused"]).await;
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_page_outlives_its_member_and_what_that_left_in_doubt_is_resolved() {
+    let mut stage = Stage::new(DESK).await;
+    let browser = &stage.browser;
+    stage.declare("stack create work", GATED);
+    stage.visit("stacks/default/work/resource/slow").await;
+    browser.sees_in(".log", "under way").await;
+    stage.cluster.members[0].kill();
+    browser.sees("Not live").await;
+    stage.cluster.members[0].restart();
+    browser.lists("#live", &[""]).await;
+
+    browser.lists(".box.is-on_hold .name", &["slow"]).await;
+    browser.press("Say what is there…").await;
+    browser.fill("Its id", "job-7").await;
+    browser.press("Say so").await;
+    stage.shows(1, "converged").await;
+    browser.sees_in(".facts", "job-7").await;
+    // The button that had the focus is gone.
+    browser.lists("h2:focus", &["slow"]).await;
+    stage.end_despite(&["Failed to load resource"]).await;
+}

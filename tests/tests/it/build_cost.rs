@@ -1,0 +1,93 @@
+//! Guards against changes that make the tests slow to compile.
+
+use std::{collections::BTreeSet, fs, path::Path, process::Command};
+
+use serde_json::Value;
+
+fn cargo(arguments: &[&str]) -> String {
+    let output = Command::new(std::env::var_os("CARGO").unwrap_or("cargo".into()))
+        .args(arguments)
+        .args(["--locked", "--offline"])
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .output()
+        .expect("cargo runs");
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{errors}");
+    String::from_utf8(output.stdout).expect("cargo prints UTF-8")
+}
+
+/// Returns each external dependency of the selected packages with its enabled features.
+fn dependencies(selection: &[&str]) -> BTreeSet<String> {
+    let tree = [
+        "tree",
+        "--all-features",
+        "--prefix=none",
+        "--format={p} [{f}]",
+    ];
+    cargo(&[&tree, selection].concat())
+        .lines()
+        .filter(|line| !line.starts_with("anneal"))
+        .map(|line| line.trim_end_matches(" (*)").to_owned())
+        .filter(|line| !line.is_empty())
+        .collect()
+}
+
+#[test]
+fn dependency_features_match_the_workspace() {
+    let workspace = dependencies(&["--workspace"]);
+    let selected = dependencies(&["-p", "anneal-test-features"]);
+    assert!(workspace.len() > 100, "{workspace:?}");
+    let missing: Vec<_> = workspace.difference(&selected).collect();
+    assert!(
+        missing.is_empty(),
+        "`make test CRATE=…` would recompile dependencies. Add the dependency that enables these \
+         to tests/features/Cargo.toml: {missing:#?}"
+    );
+}
+
+#[test]
+fn each_crate_has_at_most_one_integration_test_binary() {
+    let metadata = cargo(&["metadata", "--no-deps", "--format-version=1"]);
+    let metadata: Value = serde_json::from_str(&metadata).expect("cargo prints JSON");
+    let packages = metadata["packages"].as_array().expect("packages");
+    let (shared, extra): (Vec<_>, Vec<_>) = packages
+        .iter()
+        .flat_map(|package| package["targets"].as_array().expect("targets"))
+        .filter(|target| target["kind"][0] == "test")
+        .map(|target| target["src_path"].as_str().expect("a path"))
+        .partition(|path| path.ends_with("/tests/it/main.rs"));
+    assert!(!shared.is_empty());
+    assert!(
+        extra.is_empty(),
+        "each of these files is linked as a separate binary. Make it a module of the crate's \
+         tests/it/main.rs: {extra:#?}"
+    );
+}
+
+/// A file that no `mod` item names is never compiled, so its tests would silently not run.
+#[test]
+fn every_integration_test_file_is_a_module() {
+    let members = cargo(&["tree", "--workspace", "--depth=0", "--prefix=none"]);
+    let crates = members.lines().filter_map(|line| line.split_once(" ("));
+    let mut directories: Vec<_> = crates
+        .map(|(_, path)| Path::new(path.trim_end_matches(')')).join("tests/it"))
+        .filter(|directory| directory.is_dir())
+        .collect();
+    assert!(!directories.is_empty(), "{members}");
+    while let Some(directory) = directories.pop() {
+        let read = |name| fs::read_to_string(directory.join(name));
+        let parent = read("main.rs").or_else(|_| read("mod.rs")).unwrap();
+        for entry in directory.read_dir().unwrap() {
+            let path = entry.unwrap().path();
+            let name = path.file_stem().unwrap().to_str().unwrap();
+            let is_source = path.extension().is_some_and(|extension| extension == "rs");
+            if (is_source || path.is_dir()) && !["main", "mod"].contains(&name) {
+                let item = format!("mod {name};");
+                assert!(parent.contains(&item), "{path:?} needs `{item}`");
+            }
+            if path.is_dir() {
+                directories.push(path);
+            }
+        }
+    }
+}

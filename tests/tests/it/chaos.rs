@@ -1,0 +1,131 @@
+//! Short chaos runs with fixed seeds: faults of every nature, and nothing lost, made twice or left over.
+//! `make chaos` and `make chaos-long` make longer ones.
+
+use std::{path::Path, time::Duration};
+
+use anneal_tests::{
+    chaos::{Settings, Stop, run},
+    provider,
+};
+use rustix::process::geteuid;
+
+/// Writes per client and step of a fault.
+const WRITES_PER_STEP: u32 = 1;
+
+/// Injects each of `faults` once, and each of `as_root` too if the test runs as root.
+async fn short_run(
+    seed: u64,
+    (members, learners): (usize, usize),
+    faults: &[&str],
+    as_root: &[&str],
+) {
+    let is_root = geteuid().is_root();
+    let faults = [faults, if is_root { as_root } else { &[] }].concat();
+    let stacks = 8;
+    let failpoints = faults.iter().any(|word| word.starts_with("die_at_"));
+    let settings = Settings {
+        seed,
+        // Each comes once, however short it is.
+        duration: Duration::from_secs(1),
+        members,
+        learners,
+        stacks,
+        writes_per_step: (!failpoints).then_some(WRITES_PER_STEP),
+        lease_ms: 2_000,
+        partitions: is_root,
+        failpoints,
+        disks: is_root,
+        released: None,
+        openstack: None,
+        only: faults.iter().map(|&word| word.to_owned()).collect(),
+        careless: false,
+        cloud: Path::new(env!("CARGO_BIN_EXE_cloud")).to_owned(),
+        provider: provider().to_owned(),
+        keep: None,
+        loud: true,
+    };
+    let kinds = settings.kinds().expect("kinds that there are");
+    let report = run(settings, Stop::never())
+        .await
+        .expect("the harness does its part");
+    println!("{report}");
+    assert!(report.is_pass(), "{report}");
+    assert_eq!(report.ruling.unarchived_eras, 0, "{report}");
+    for kind in kinds {
+        assert!(
+            report.faults.contains_key(kind.word()),
+            "{kind:?} did not happen\n{report}"
+        );
+    }
+    let all = report.all_operations();
+    // The run waits for `stacks` acknowledged writes at least three times.
+    assert!(all.ok > 20, "hardly any load\n{report}");
+    assert!(report.ruling.linear > stacks, "{report}");
+    assert_eq!(
+        report.leaked_processes, [""; 0],
+        "processes are left behind"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn whatever_is_killed_frozen_or_fails_nothing_is_lost_and_nothing_is_made_twice() {
+    let faults = [
+        "kill_leader",
+        "kill_follower",
+        "kill_quorum",
+        "freeze_leader",
+        "restart",
+        "hand",
+        "remove_leader",
+        "new_certificate",
+        "new_encryption_key",
+    ];
+    short_run(11, (3, 0), &faults, &["cut_off_leader", "flap"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn five_members_and_a_learner_change_roles_and_are_split_and_nothing_is_lost() {
+    let faults = [
+        "kill_all",
+        "kill_learner",
+        "freeze_follower",
+        "lose_directory",
+        "transfer_leader",
+        "promote_learner",
+        "demote_leader",
+    ];
+    let as_root = ["leader_in_minority", "leader_without_clients"];
+    short_run(12, (5, 1), &faults, &as_root).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_member_becomes_three_and_five_and_machines_are_replaced_and_nothing_is_lost() {
+    let faults = ["grow_and_shrink", "replace_member", "drain"];
+    short_run(14, (1, 0), &faults, &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lost_cluster_goes_on_from_a_survivor_or_a_backup_with_all_that_these_knew() {
+    short_run(15, (3, 0), &["lose_quorum", "restore"], &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "it fills and damages disks, and takes long on a slow one; `make chaos POINTS=yes DISKS=yes` does the same"]
+async fn members_die_between_two_steps_and_disks_fail_and_nothing_is_lost() {
+    let faults = [
+        "die_at_log_before_flush",
+        "die_at_vote_saved",
+        "die_at_apply_mid_group",
+        "die_at_checkpoint_named",
+        "die_at_install_named",
+        "die_at_report_decided",
+        "die_at_call_ended",
+    ];
+    let as_root = [
+        "hanging_disk_leader",
+        "torn_log",
+        "damaged_log",
+        "full_disk",
+    ];
+    short_run(13, (3, 0), &faults, &as_root).await;
+}

@@ -1,0 +1,31 @@
+//! End-to-end tests, run against real processes, and checks of the repository itself.
+
+mod access;
+mod architecture;
+mod backup;
+mod bounds;
+mod browser;
+mod build_cost;
+mod build_needs;
+mod changes;
+mod chaos;
+mod failover;
+mod failpoints;
+mod fatal;
+mod heat;
+mod hosts;
+mod keeps_matching;
+mod keystone;
+mod logs;
+mod make_test;
+mod members;
+mod mutants;
+mod nested;
+mod openstack;
+mod released;
+mod rolled_back;
+mod secrets;
+mod service;
+mod steps;
+mod traces;
+mod workers;
