@@ -5,7 +5,14 @@ use std::{
     fs,
     path::Path,
     process::{Command, Stdio},
+    sync::atomic::{AtomicU32, Ordering},
 };
+
+/// Networks that one process can have at a time. Each takes one letter in its interface names.
+const NETWORKS_PER_PROCESS: u32 = 26;
+
+/// Subnets of size /24 in 10.128.0.0/10.
+const SUBNETS: u32 = 64 * 256;
 
 /// A bridge, and a namespace for each member. Dropping it removes them all.
 #[derive(Debug)]
@@ -58,12 +65,16 @@ impl Network {
     /// # Errors
     /// When the system does not let us.
     pub fn make(size: usize) -> Result<Self, String> {
+        static CREATED: AtomicU32 = AtomicU32::new(0);
         remove_left_over();
-        // Of this process alone: interface names have 15 characters at most.
-        let own = std::process::id();
+        let serial = CREATED.fetch_add(1, Ordering::Relaxed) % NETWORKS_PER_PROCESS;
+        let letter = char::from_digit(10 + serial, 36).expect("the serial is below 26");
+        let pid = std::process::id();
+        let subnet = (pid * NETWORKS_PER_PROCESS + serial) % SUBNETS;
         let network = Self {
-            name: format!("anl{own}"),
-            prefix: format!("10.{}.{}", 128 + own / 256 % 64, own % 256),
+            // Interface names have at most 15 characters, including the member's number.
+            name: format!("anl{pid}-{letter}"),
+            prefix: format!("10.{}.{}", 128 + subnet / 256, subnet % 256),
             size,
         };
         let Self { name, prefix, .. } = &network;

@@ -157,6 +157,7 @@ async fn made(flags: Flags) -> Result<u8, Failure> {
         members: flags.members,
         learners: flags.learners,
         stacks: flags.stacks,
+        writes_per_step: None,
         lease_ms: flags.lease_ms,
         partitions: flags.partitions,
         failpoints: flags.failpoints,

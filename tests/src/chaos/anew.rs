@@ -18,7 +18,7 @@ use super::{
     history::{Asked, Outcome},
     load::OBSERVE_MS,
     record::{Did, Recorded, now_ns, seen, values},
-    run::{LOOK_EVERY, Run},
+    run::{HANG_GUARD, LOOK_EVERY, Run},
     shared::STACKS,
     verdict::stock_of,
 };
@@ -27,21 +27,13 @@ use crate::{
     judge::{acted_unasked, forgotten, is_by_provider, not_as_declared, stock},
 };
 
-/// The new cluster's first member answers within this.
-const ANSWERS_WITHIN: Duration = Duration::from_secs(60);
-
-/// Deleted stacks are gone within this.
-const GONE_WITHIN: Duration = Duration::from_secs(120);
-
-/// The load goes on for this long before anything else happens, or the run ends.
-const GOES_ON: Duration = Duration::from_secs(5);
-
 /// What clients want of each stack; `None`: that there is none.
 type Wishes = BTreeMap<String, Option<Content>>;
 
 impl Run {
     /// Ends all clients; what they recorded.
     pub(super) async fn end_era(&mut self) -> Result<Evidence, Failure> {
+        self.abort_load();
         self.end_load().await?;
         self.gather().await?;
         for story in self.stories.clone() {
@@ -89,8 +81,8 @@ impl Run {
         self.evidence.ended.push((before, anew));
 
         self.cloud.behave(&self.bad_days()).await?;
-        self.begin_load()?;
-        self.hold(GOES_ON).await;
+        self.begin_load().await?;
+        self.await_progress().await;
         Ok(())
     }
 
@@ -136,7 +128,7 @@ impl Run {
                     let why = format!("a cluster that begins anew is not paused: {status:?}");
                     return Err(Failure::Product(why));
                 }
-                other if began.elapsed() > ANSWERS_WITHIN => {
+                other if began.elapsed() > HANG_GUARD => {
                     let why = format!("the new cluster does not answer: {other:?}");
                     return Err(Failure::Product(why));
                 }
@@ -278,8 +270,8 @@ impl Run {
             let listed = self.client.list_stacks(None, false).all().await;
             match listed {
                 Ok(stacks) if stacks.is_empty() => break,
-                other if began.elapsed() > GONE_WITHIN => {
-                    let why = format!("not deleted after {GONE_WITHIN:?}: {other:?}");
+                other if began.elapsed() > HANG_GUARD => {
+                    let why = format!("not deleted after {HANG_GUARD:?}: {other:?}");
                     return Err(Failure::Product(why));
                 }
                 _ => sleep(LOOK_EVERY).await,

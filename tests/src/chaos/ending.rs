@@ -1,23 +1,20 @@
 //! The run and its witnesses: called, gathered, and judged by what they recorded.
 
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-};
+use std::collections::BTreeMap;
 
 use anneal_client::{Error, Read, RequestId, StackName, v1};
 
 use super::{
+    archive::Archiver,
     faults::{Kind, Need, all},
     finish::lock,
-    history::Asked,
+    history::{Asked, Outcome},
     load::{PATIENT, ask, send},
+    pacer::Pacer,
     record::{Did, Recorded, now_ns, open, values},
     ruling::rule,
     run::Run,
+    settle::settle,
     shared::STACKS,
     watch::listing,
     witnesses::{Place, Witnesses},
@@ -35,28 +32,38 @@ const SLACK_NS: u64 = 100_000_000;
 
 impl Run {
     /// Clients begin to use a cluster that has no stacks.
-    pub(super) fn begin_load(&mut self) -> Result<(), String> {
-        let end = Arc::new(AtomicBool::new(false));
+    pub(super) async fn begin_load(&mut self) -> Result<(), String> {
+        self.archiver = Archiver::starting_at(self.committed_index().await?);
+        let pacer = Pacer::new(self.settings.writes_per_step.is_some());
         self.past_stories.append(&mut self.stories);
-        let clients = self.load(&end)?;
-        self.call_witnesses(&end)?;
-        self.load = Some((end, clients));
+        let clients = self.load(&pacer)?;
+        self.call_witnesses(&pacer)?;
+        self.load = Some((pacer, clients));
         Ok(())
     }
 
     /// Those that write end, once they know what became of their last operation.
     pub(super) async fn end_load(&mut self) -> Result<(), String> {
-        if let Some((end, clients)) = self.load.take() {
-            end.store(true, Ordering::Relaxed);
+        if let Some((pacer, clients)) = self.load.take() {
+            pacer.stop();
             for client in clients {
                 client.await.map_err(|e| format!("a client failed: {e}"))?;
             }
+            // Dropping the pacer any earlier would abort the writers.
+            self.await_writers().await?;
         }
-        self.await_writers().await
+        Ok(())
+    }
+
+    /// Cancels all writes in flight, because the cluster is gone. Their outcomes stay unknown.
+    pub(super) fn abort_load(&self) {
+        if let Some((pacer, _)) = &self.load {
+            pacer.abort();
+        }
     }
 
     /// Starts the clients beside the load.
-    fn call_witnesses(&mut self, load_end: &Arc<AtomicBool>) -> Result<(), String> {
+    fn call_witnesses(&mut self, load: &Pacer) -> Result<(), String> {
         let members = self.cluster.members.iter();
         let place = Place {
             members: members.map(|member| member.address().to_owned()).collect(),
@@ -68,7 +75,7 @@ impl Run {
                 .map(|story| lock(story).stack.clone())
                 .collect(),
         };
-        self.witnesses = Some(Witnesses::begin(&place, &mut self.chance, load_end)?);
+        self.witnesses = Some(Witnesses::begin(&place, &mut self.chance, load)?);
         Ok(())
     }
 
@@ -90,7 +97,7 @@ impl Run {
         self.evidence.operations = records.operations;
         self.evidence.local = records.local;
         self.evidence.samples = records.samples;
-        self.evidence.watches = watches;
+        self.evidence.watches.extend(watches);
         self.evidence.restarts = self.restarts();
         for story in &self.stories {
             let story = lock(story);
@@ -128,7 +135,10 @@ impl Run {
             None,
             &request,
         );
-        let outcome = ask(PATIENT, sent).await;
+        let mut outcome = ask(PATIENT, sent).await;
+        if matches!(outcome, Outcome::Unknown(_)) {
+            outcome = settle(&self.client, &request).await.unwrap_or(outcome);
+        }
         if let Some(witnesses) = &self.witnesses {
             open(&witnesses.records).operations.push(Recorded {
                 client: CALLED.to_owned(),
@@ -190,7 +200,7 @@ impl Run {
         };
         let mut sources = vec![("listing".to_owned(), self.client.clone(), Read::default())];
         for n in 0..self.cluster.members.len() {
-            if let Ok(client) = self.client_of(n) {
+            if let Ok(client) = self.patient_client_of(n) {
                 sources.push((format!("listing-of-{n}"), client, local));
             }
         }

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     cloud::{Record, read_journal},
-    judge::{LocalRead, Recording, Restart, Sample},
+    judge::{Archive, LocalRead, Recording, Restart, Sample},
 };
 
 /// Files of a kept run.
@@ -25,6 +25,7 @@ const SAMPLES: &str = "samples.jsonl";
 const WATCHES: &str = "watches.jsonl";
 const RESTARTS: &str = "restarts.jsonl";
 const JOURNAL: &str = "cloud.jsonl";
+const ARCHIVE: &str = "archive.jsonl";
 const ANEW: &str = "anew.jsonl";
 
 /// What a run recorded.
@@ -38,6 +39,8 @@ pub struct Evidence {
     pub samples: Vec<Sample>,
     /// What was heard of events; listings at the end too.
     pub watches: Vec<Recording>,
+    /// How far `watches` is complete. `None` in runs with the released build.
+    pub archive: Option<Archive>,
     /// When members may have been started again.
     pub restarts: Vec<Restart>,
     /// The cloud's.
@@ -71,6 +74,7 @@ impl Evidence {
         write(&dir.join(LOCAL), &self.local)?;
         write(&dir.join(SAMPLES), &self.samples)?;
         write(&dir.join(WATCHES), &self.watches)?;
+        write(&dir.join(ARCHIVE), self.archive.as_slice())?;
         write(&dir.join(RESTARTS), &self.restarts)?;
         for (number, (evidence, anew)) in self.ended.iter().enumerate() {
             let dir = era(dir, number);
@@ -101,7 +105,14 @@ impl Evidence {
     }
 
     fn read_one(dir: &Path) -> Result<Self, String> {
+        let archive = dir.join(ARCHIVE);
         Ok(Self {
+            // Runs that an older harness saved have no archive.
+            archive: if archive.exists() {
+                read(&archive)?.pop()
+            } else {
+                None
+            },
             operations: read(&dir.join(OPERATIONS))?,
             local: read(&dir.join(LOCAL))?,
             samples: read(&dir.join(SAMPLES))?,
@@ -179,6 +190,7 @@ mod tests {
                 }),
             }],
             watches: vec![recording],
+            archive: Some(Archive::default()),
             restarts: vec![(5, 6)],
             ended: vec![(
                 Evidence::default(),
@@ -196,6 +208,7 @@ mod tests {
         assert_eq!(again.operations, evidence.operations);
         assert_eq!(again.local, evidence.local);
         assert_eq!(again.watches, evidence.watches);
+        assert_eq!(again.archive, evidence.archive);
         assert_eq!(again.restarts, evidence.restarts);
         assert_eq!(again.ended[0].1, evidence.ended[0].1);
     }

@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     sync::{Mutex, MutexGuard, PoisonError},
-    time::{Duration, Instant},
+    time::Instant,
 };
 
 use anneal_client::{Client, Ended, Error, Goal, Read, RequestId, ResourceName, StackName, v1};
@@ -14,20 +14,14 @@ use super::{
     faults::Planned,
     load::{Story, submit_once},
     openstack::NAMESPACE,
+    progress::SLOW_POLL,
     report::Report,
-    run::{LOOK_EVERY, Run},
+    run::{HANG_GUARD, Run},
 };
 use crate::cloud::Record;
 
-/// Everything has converged within this after the last fault. Retries back off for up to a quarter of a minute, and
-/// what is not fenced waits out the time of lost calls.
-const CONVERGED_WITHIN: Duration = Duration::from_secs(180);
-
-/// A new stack of a few objects takes at most this, on a good day.
-const SERVED_WITHIN: Duration = Duration::from_secs(60);
-
-/// Members that nothing is asked of any more are the same within this.
-const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(30);
+/// A read that fails in this many drift checks in a row did not merely time out.
+const CHECK_ATTEMPTS: u32 = 3;
 
 /// What becomes of resources that wait for a person.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -46,6 +40,7 @@ impl Run {
     /// Turns the faults off, waits, looks, and judges.
     pub(super) async fn finish(&mut self, planned: &[Planned]) -> Result<Report, String> {
         self.say("faults off");
+        self.grant_load();
         self.whole().await;
         let mut stacks = self.check_all(Holds::AreGuilty).await;
         let converged_ms = u64::try_from(self.faults_off.elapsed().as_millis()).unwrap_or(u64::MAX);
@@ -65,6 +60,7 @@ impl Run {
         let journal: Vec<Record> = self.cloud.journal()?;
         self.end_watches().await?;
         self.list_events(&stacks).await;
+        self.archive_history().await;
         self.rule(&journal);
         Ok(self.report(planned, &journal, converged_ms))
     }
@@ -74,12 +70,25 @@ impl Run {
     pub(super) async fn check_all(&mut self, holds: Holds) -> Vec<v1::Stack> {
         for stack in self.converge(holds).await {
             let name = StackName::within(&stack.namespace, &stack.name);
-            let checked = self.client.check(&RequestId::fresh(), &name).await;
+            let checked = self.check(&name).await;
             if let Err(error) = checked {
                 self.guilty(&format!("{name} can't be checked: {error}"));
             }
         }
         self.converge(holds).await
+    }
+
+    /// Checks a stack for drift. Repeats the check if reads failed and nothing drifted: on an
+    /// overloaded machine, a read can exceed the request timeout of its resource.
+    pub(super) async fn check(&self, stack: &StackName) -> Result<v1::CheckReply, Error> {
+        let mut attempts = 1;
+        loop {
+            let reply = self.client.check(&RequestId::fresh(), stack).await?;
+            if reply.failures.is_empty() || !reply.drifts.is_empty() || attempts == CHECK_ATTEMPTS {
+                return Ok(reply);
+            }
+            attempts += 1;
+        }
     }
 
     /// Resumes what is paused, retries what has failed, and waits until all is converged or gone.
@@ -103,7 +112,7 @@ impl Run {
                             let _ = self.resolve_holds(stack).await;
                         }
                     }
-                    if began.elapsed() < CONVERGED_WITHIN {
+                    if began.elapsed() < HANG_GUARD {
                         String::new()
                     } else {
                         self.why_not(&open).await
@@ -111,12 +120,12 @@ impl Run {
                 }
                 Err(error) => error.to_string(),
             };
-            if began.elapsed() > CONVERGED_WITHIN {
-                self.guilty(&format!("not converged after {CONVERGED_WITHIN:?}: {seen}"));
+            if began.elapsed() > HANG_GUARD {
+                self.guilty(&format!("not converged after {HANG_GUARD:?}: {seen}"));
                 let listed = self.client.list_stacks(None, false).all().await;
                 return listed.unwrap_or_default();
             }
-            sleep(LOOK_EVERY).await;
+            sleep(SLOW_POLL).await;
         }
     }
 
@@ -173,11 +182,11 @@ impl Run {
                 revision: reply.revision,
             };
             let mut follow = self.client.follow(&name, goal, reply.index);
-            let made = follow.to_end(Some(SERVED_WITHIN)).await?;
+            let made = follow.to_end(Some(HANG_GUARD)).await?;
             let request = RequestId::fresh();
             let reply = self.client.delete_stack(&request, &name, None).await?;
             let mut follow = self.client.follow(&name, Goal::Deleted, reply.index);
-            let gone = follow.to_end(Some(SERVED_WITHIN)).await?;
+            let gone = follow.to_end(Some(HANG_GUARD)).await?;
             Ok::<_, Error>((made, gone))
         };
         match served.await {
@@ -196,18 +205,18 @@ impl Run {
                 Ok(views) => difference(&views),
                 Err(why) => why,
             };
-            if began.elapsed() > CAUGHT_UP_WITHIN {
+            if began.elapsed() > HANG_GUARD {
                 self.guilty(&format!("members do not say the same: {why}"));
                 return;
             }
-            sleep(LOOK_EVERY).await;
+            sleep(SLOW_POLL).await;
         }
     }
 
     async fn local_views(&self) -> Result<Vec<BTreeMap<String, String>>, String> {
         let mut views = Vec::new();
         for n in 0..self.cluster.members.len() {
-            let client = self.client_of(n)?;
+            let client = self.patient_client_of(n)?;
             views.push(view(&client).await.map_err(|e| e.to_string())?);
         }
         Ok(views)

@@ -106,6 +106,37 @@ pub struct Done {
     pub asked: Asked,
     /// And the outcome.
     pub outcome: Outcome,
+    /// Whether the client gave up and learned the outcome later, through the request id. The times of
+    /// the response are then those of the settlement.
+    pub is_settled_late: bool,
+}
+
+/// Orders a client's operations for [`Known::take`]: in call order, except that a write that was
+/// settled late is placed by its revision, since later calls may have overtaken the write.
+pub(super) fn in_commit_order(operations: &[Done]) -> Vec<&Done> {
+    let position = |done: &Done| match done.outcome {
+        Outcome::Ok {
+            stack_id,
+            revision,
+            changed,
+            ..
+        } if done.asked.revises() => Some((stack_id, revision, !changed)),
+        _ => None,
+    };
+    let (mut late, direct): (Vec<&Done>, Vec<&Done>) = operations
+        .iter()
+        .partition(|done| done.is_settled_late && position(done).is_some());
+    late.sort_by_key(|done| position(done));
+    let mut late = late.into_iter().peekable();
+    let mut ordered = Vec::new();
+    for done in direct {
+        while let Some(earlier) = late.next_if(|late| position(late) < position(done)) {
+            ordered.push(earlier);
+        }
+        ordered.push(done);
+    }
+    ordered.extend(late);
+    ordered
 }
 
 /// What one stack may contain, by what was answered so far.

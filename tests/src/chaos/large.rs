@@ -53,6 +53,7 @@ impl Run {
             request_id: request.to_string(),
             asked,
             outcome,
+            is_settled_late: false,
         });
     }
 

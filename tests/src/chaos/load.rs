@@ -1,20 +1,20 @@
 //! The client load: one client a stack, one operation after the other, every outcome written down.
 
 use std::{
-    sync::{
-        Arc, Mutex, PoisonError,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 
 use anneal_client::{Client, Error, RequestId, StackName, Submission, Text, v1};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::{
     content::{Content, Outside, Patch, draw_content, template},
-    history::{Asked, Done, Known, Outcome},
+    finish::lock,
+    history::{Asked, Done, Known, Outcome, in_commit_order},
+    pacer::Quota,
     record::now_ns,
+    settle::{MAX_UNSETTLED, Unsettled},
 };
 use crate::{Chance, Entrance, cloud::now_us};
 
@@ -64,6 +64,24 @@ impl Story {
         }
         self.done.push(done);
     }
+
+    /// Replaces the unknown outcome of the operation at `position`, and recomputes the stack's
+    /// possible contents.
+    fn settle(&mut self, position: usize, outcome: Outcome) {
+        let done = &mut self.done[position];
+        (done.answered_us, done.returned_ns) = (now_us(), now_ns());
+        done.outcome = outcome;
+        done.is_settled_late = true;
+        self.known = Known::default();
+        for done in in_commit_order(&self.done) {
+            if let Err(why) = self.known.take(&done.asked, &done.outcome) {
+                let finding = format!("{}: {why}", done.request_id);
+                if !self.broken.contains(&finding) {
+                    self.broken.push(finding);
+                }
+            }
+        }
+    }
 }
 
 /// The stories, shared between the clients and the run.
@@ -81,6 +99,7 @@ pub(super) struct Load {
     /// Revisions whose content is certain, of the present stack.
     revisions: Vec<(u64, u64, Content)>,
     paused: bool,
+    unsettled: Unsettled,
 }
 
 impl Load {
@@ -109,6 +128,7 @@ impl Load {
             story: Arc::new(Mutex::new(Story::of(stack))),
             revisions: Vec::new(),
             paused: false,
+            unsettled: Unsettled::new(entrance.client(PATIENT)?),
         })
     }
 
@@ -117,13 +137,23 @@ impl Load {
         Arc::clone(&self.story)
     }
 
-    /// Goes on until it is told to end.
-    pub(super) async fn run(mut self, end: Arc<AtomicBool>) {
-        while !end.load(Ordering::Relaxed) {
+    /// Sends writes until the pacer stops, then settles the remaining unknown outcomes.
+    pub(super) async fn run(mut self, mut quota: Quota) {
+        while quota.acquire(pause(&mut self.chance, PAUSE_MS)).await {
             let asked = self.draw();
-            self.carry_out(asked, &end).await;
-            let pause = self.chance.between(PAUSE_MS.0, PAUSE_MS.1);
-            sleep(Duration::from_millis(pause)).await;
+            self.carry_out(asked, &quota).await;
+            self.settle(MAX_UNSETTLED - 1, &quota).await;
+        }
+        self.settle(0, &quota).await;
+    }
+
+    /// Settles unknown outcomes until at most `keep` remain.
+    async fn settle(&mut self, keep: usize, quota: &Quota) {
+        while let Some((position, settled)) = self.unsettled.settle_oldest(keep, quota).await {
+            match settled {
+                Ok(outcome) => lock(&self.story).settle(position, outcome),
+                Err(why) => lock(&self.story).broken.push(why),
+            }
         }
     }
 
@@ -162,23 +192,23 @@ impl Load {
         }
     }
 
-    async fn carry_out(&mut self, asked: Asked, end: &AtomicBool) {
+    async fn carry_out(&mut self, asked: Asked, quota: &Quota) {
         let request = RequestId::fresh();
         let (asked_us, called_ns) = (now_us(), now_ns());
-        let mut outcome = self.ask(&asked, &request).await;
-        // Half of what is not known is asked for again by its id; the other half stays unknown.
+        let mut outcome = self.ask(&asked, &request, quota).await;
+        // Half of what is not known is asked for again by its id; the other half is settled later.
         let mut again = if self.chance.per_mille(500) {
             ASK_AGAIN
         } else {
             0
         };
-        while matches!(outcome, Outcome::Unknown(_)) && again > 0 && !end.load(Ordering::Relaxed) {
+        while matches!(outcome, Outcome::Unknown(_)) && again > 0 {
             again -= 1;
-            outcome = again_after_unknown(outcome, self.ask(&asked, &request).await, &asked);
+            outcome = again_after_unknown(outcome, self.ask(&asked, &request, quota).await, &asked);
         }
         let (answered_us, returned_ns) = (now_us(), now_ns());
         let second = if matches!(outcome, Outcome::Ok { .. }) && self.chance.per_mille(100) {
-            Some(self.ask(&asked, &request).await)
+            Some(self.ask(&asked, &request, quota).await)
         } else {
             None
         };
@@ -189,6 +219,9 @@ impl Load {
                 asked.word()
             ));
         }
+        if matches!(outcome, Outcome::Unknown(_)) {
+            self.unsettled.push(story.done.len(), request.clone());
+        }
         story.take(Done {
             asked_us,
             answered_us,
@@ -197,6 +230,7 @@ impl Load {
             request_id: request.to_string(),
             asked: asked.clone(),
             outcome: outcome.clone(),
+            is_settled_late: false,
         });
         match (&asked, &outcome) {
             (Asked::Pause, Outcome::Ok { .. } | Outcome::Unknown(_)) => self.paused = true,
@@ -219,7 +253,7 @@ impl Load {
         }
     }
 
-    async fn ask(&self, asked: &Asked, request: &RequestId) -> Outcome {
+    async fn ask(&self, asked: &Asked, request: &RequestId, quota: &Quota) -> Outcome {
         let sent = send(
             &self.client,
             &self.outside,
@@ -228,8 +262,23 @@ impl Load {
             None,
             request,
         );
-        ask(self.within, sent).await
+        ask_unless_aborted(quota, self.within, sent).await
     }
+}
+
+/// Draws a pause from a range of milliseconds.
+pub(super) fn pause(chance: &mut Chance, (shortest, longest): (u64, u64)) -> Duration {
+    Duration::from_millis(chance.between(shortest, longest))
+}
+
+/// Like [`ask`], but gives up as soon as the cluster is gone.
+pub(super) async fn ask_unless_aborted(
+    quota: &Quota,
+    within: Duration,
+    sent: impl Future<Output = Result<Outcome, Error>>,
+) -> Outcome {
+    let outcome = quota.unless_aborted(ask(within, sent)).await;
+    outcome.unwrap_or_else(|| Outcome::Unknown("the cluster is gone".to_owned()))
 }
 
 /// What comes of a request within a time.
@@ -280,7 +329,7 @@ pub(super) async fn send(
     })
 }
 
-fn ok(reply: v1::ChangeReply) -> Outcome {
+pub(super) fn ok(reply: v1::ChangeReply) -> Outcome {
     Outcome::Ok {
         stack_id: reply.stack_id,
         revision: reply.revision,
@@ -353,5 +402,73 @@ pub(super) fn contradicts(first: &Outcome, second: &Outcome) -> bool {
             },
         ) => (stack_id, revision, changed) != (second_id, second_revision, second_changed),
         (first, second) => first != second,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::chaos::settle::NEVER_APPLIED;
+
+    fn applied(revision: u64) -> Outcome {
+        Outcome::Ok {
+            stack_id: 5,
+            revision,
+            changed: true,
+            index: revision,
+        }
+    }
+
+    /// Three `up` requests with distinct contents. The second outcome is unknown, and the third
+    /// request is acknowledged as `last_revision`.
+    fn story(last_revision: u64) -> (Story, Vec<Option<Content>>) {
+        let (mut story, mut chance) = (Story::of("s"), Chance::of(1));
+        let mut contents = Vec::new();
+        let unknown = Outcome::Unknown("timeout".to_owned());
+        for outcome in [applied(1), unknown, applied(last_revision)] {
+            let content = draw_content(&mut chance, false);
+            contents.push(Some(content.clone()));
+            story.take(Done {
+                asked_us: 0,
+                answered_us: 0,
+                called_ns: 0,
+                returned_ns: 0,
+                request_id: contents.len().to_string(),
+                asked: Asked::Up(content),
+                outcome,
+                is_settled_late: false,
+            });
+        }
+        (story, contents)
+    }
+
+    #[test]
+    fn settled_write_is_ordered_by_its_revision() {
+        for (settled, last, winner) in [(2, 3, 2), (3, 2, 1)] {
+            let (mut story, contents) = story(last);
+            story.settle(1, applied(settled));
+            assert_eq!(story.broken, [""; 0]);
+            let expected = vec![contents[winner].clone()];
+            assert_eq!(story.known.finally(Some((5, 3))), Ok(expected));
+        }
+    }
+
+    #[test]
+    fn write_that_was_never_applied_no_longer_explains_the_final_content() {
+        let (mut story, contents) = story(2);
+        let explains = |story: &Story| {
+            let possible = story.known.finally(Some((5, 3)));
+            possible.is_ok_and(|possible| possible.contains(&contents[1]))
+        };
+        assert!(explains(&story));
+        story.settle(1, Outcome::Refused(NEVER_APPLIED.to_owned()));
+        assert!(!explains(&story));
+    }
+
+    #[test]
+    fn settled_write_that_claims_the_revision_of_another_is_found() {
+        let (mut story, _) = story(2);
+        story.settle(1, applied(2));
+        assert_eq!(story.broken.len(), 1);
     }
 }

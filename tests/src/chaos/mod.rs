@@ -2,6 +2,7 @@
 //! anything was lost, made twice, left over, or done out of order. See `docs/testing.md`.
 
 mod anew;
+mod archive;
 pub mod content;
 mod ending;
 mod era;
@@ -11,15 +12,19 @@ mod faults;
 mod finish;
 pub mod history;
 mod large;
+mod leaks;
 mod load;
 mod model;
 mod openstack;
+mod pacer;
+mod progress;
 mod reads;
 pub mod record;
 mod recovery;
 mod report;
 mod ruling;
 mod run;
+mod settle;
 mod shared;
 mod stop;
 mod times;

@@ -3,15 +3,7 @@
 //! They have a namespace of their own, since the other witnesses know only what the simulated cloud has. What such a stack is to
 //! contain is what its template says in the end.
 
-use std::{
-    net::IpAddr,
-    process,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::{Duration, Instant},
-};
+use std::{net::IpAddr, process, time::Instant};
 
 use anneal_client::{Client, Error, Read, RequestId, StackName, Submission};
 use anneal_openstack_stand_in::StandIn;
@@ -19,8 +11,10 @@ use serde_json::{Map, Value, json};
 use tokio::{task::JoinHandle, time::sleep};
 
 use super::{
-    load::PATIENT,
-    run::{LOOK_EVERY, Run},
+    load::{PATIENT, pause},
+    pacer::{Pacer, Quota},
+    progress::SLOW_POLL,
+    run::{HANG_GUARD, Run},
 };
 use crate::{Chance, openstack::OpenStack};
 
@@ -35,9 +29,6 @@ const NETWORKS: u64 = 3;
 
 /// Between two operations on one stack. Milliseconds.
 const PAUSE_MS: (u64, u64) = (300, 2_500);
-
-/// Deleted stacks are gone within this.
-const GONE_WITHIN: Duration = Duration::from_secs(120);
 
 /// What servers are made of.
 #[derive(Clone, Debug)]
@@ -139,35 +130,33 @@ async fn change(
     stack: String,
     servers: Servers,
     mut chance: Chance,
-    end: Arc<AtomicBool>,
+    mut quota: Quota,
 ) {
     let name = StackName::within(NAMESPACE, &stack);
-    while !end.load(Ordering::Relaxed) {
+    while quota.acquire(pause(&mut chance, PAUSE_MS)).await {
         // Whether it was acknowledged is asked of the other stacks.
         if chance.per_mille(100) {
-            let _ = client.delete_stack(&RequestId::fresh(), &name, None).await;
+            let request = RequestId::fresh();
+            let _ = quota
+                .unless_aborted(client.delete_stack(&request, &name, None))
+                .await;
         } else {
             let template = draw(&stack, &servers, &mut chance);
             let submission = Submission::up(name.clone(), "chaos.json", template);
-            let _ = client.submit(&submission).await;
+            let _ = quota.unless_aborted(client.submit(&submission)).await;
         }
-        let pause = chance.between(PAUSE_MS.0, PAUSE_MS.1);
-        sleep(Duration::from_millis(pause)).await;
     }
 }
 
 impl Run {
     /// Starts the clients of these stacks.
-    pub(super) fn load_openstack(
-        &mut self,
-        end: &Arc<AtomicBool>,
-    ) -> Result<Vec<JoinHandle<()>>, String> {
+    pub(super) fn load_openstack(&mut self, pacer: &Pacer) -> Result<Vec<JoinHandle<()>>, String> {
         let mut tasks = Vec::new();
         for stack in self.openstack.stacks() {
             let client = self.cluster.entrance().client(PATIENT)?;
-            let (chance, end) = (self.chance.split(), Arc::clone(end));
+            let (chance, quota) = (self.chance.split(), pacer.quota());
             let servers = self.openstack.servers.clone();
-            tasks.push(tokio::spawn(change(client, stack, servers, chance, end)));
+            tasks.push(tokio::spawn(change(client, stack, servers, chance, quota)));
         }
         Ok(tasks)
     }
@@ -208,7 +197,7 @@ impl Run {
     pub(super) async fn forget_openstack(&mut self) -> Result<(), String> {
         self.begin_deletion().await;
         let Beside { cloud, begin, .. } = &self.openstack;
-        cloud.sweep(begin, GONE_WITHIN).await
+        cloud.sweep(begin, HANG_GUARD).await
     }
 
     async fn begin_deletion(&mut self) {
@@ -234,11 +223,11 @@ impl Run {
                 Ok(stacks) => format!("{stacks:?}"),
                 Err(error) => error.to_string(),
             };
-            if began.elapsed() > GONE_WITHIN {
-                self.guilty(&format!("not deleted after {GONE_WITHIN:?}: {left}"));
+            if began.elapsed() > HANG_GUARD {
+                self.guilty(&format!("not deleted after {HANG_GUARD:?}: {left}"));
                 return;
             }
-            sleep(LOOK_EVERY).await;
+            sleep(SLOW_POLL).await;
         }
     }
 
@@ -246,7 +235,7 @@ impl Run {
     pub(super) async fn sweep_openstack(&self) {
         let Beside { cloud, begin, .. } = &self.openstack;
         if self.openstack.stand_in().is_none()
-            && let Err(why) = cloud.sweep(begin, GONE_WITHIN).await
+            && let Err(why) = cloud.sweep(begin, HANG_GUARD).await
         {
             eprintln!("chaos: objects named {begin}… may still be there: {why}");
         }

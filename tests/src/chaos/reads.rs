@@ -1,17 +1,15 @@
 //! Clients that only read, from any member, also what others write.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
+use std::time::Duration;
 
 use anneal_client::{Client, Error, Read, StackName};
 use tokio::time::sleep;
 
-use super::record::{Did, Recorded, Shared, now_ns, open, seen, values};
+use super::{
+    load::pause,
+    pacer::Quota,
+    record::{Did, Recorded, Shared, now_ns, open, seen, values},
+};
 use crate::{
     Chance, Entrance,
     judge::{LocalRead, Sample},
@@ -21,7 +19,7 @@ use crate::{
 const PAUSE_MS: (u64, u64) = (50, 400);
 
 /// Between two looks at what all members say of themselves.
-const SAMPLE_EVERY: Duration = Duration::from_millis(200);
+const SAMPLE_EVERY: Duration = Duration::from_millis(400);
 
 /// A read gives up after this; it then says nothing.
 const READ_WITHIN: Duration = Duration::from_secs(2);
@@ -52,21 +50,24 @@ impl Reader {
     ///
     /// # Errors
     /// When a stored template is none.
-    pub(super) async fn run(mut self, end: Arc<AtomicBool>) -> Result<(), String> {
-        while !end.load(Ordering::Relaxed) {
-            let stack = self.chance.one(&self.stacks).cloned().unwrap_or_default();
-            let answered = match self.chance.between(0, 100) {
-                0..30 => self.show(&stack).await,
-                30..55 => self.template(&stack).await?,
-                55..70 => self.list().await,
-                70..85 => self.show_local(&stack).await,
-                _ => self.list_local().await,
-            };
-            if answered.is_none() {
-                open(&self.records).unanswered += 1;
-            }
-            let pause = self.chance.between(PAUSE_MS.0, PAUSE_MS.1);
-            sleep(Duration::from_millis(pause)).await;
+    pub(super) async fn run(mut self, mut quota: Quota) -> Result<(), String> {
+        while quota.acquire(pause(&mut self.chance, PAUSE_MS)).await {
+            quota.unless_stopped(self.read()).await.transpose()?;
+        }
+        Ok(())
+    }
+
+    async fn read(&mut self) -> Result<(), String> {
+        let stack = self.chance.one(&self.stacks).cloned().unwrap_or_default();
+        let answered = match self.chance.between(0, 100) {
+            0..30 => self.show(&stack).await,
+            30..55 => self.template(&stack).await?,
+            55..70 => self.list().await,
+            70..85 => self.show_local(&stack).await,
+            _ => self.list_local().await,
+        };
+        if answered.is_none() {
+            open(&self.records).unanswered += 1;
         }
         Ok(())
     }
@@ -164,8 +165,8 @@ fn found<T>(answer: Result<T, Error>) -> Option<Option<T>> {
 }
 
 /// Asks every member again and again what it knows of itself.
-pub(super) async fn sample(members: Vec<Client>, records: Shared, end: Arc<AtomicBool>) {
-    while !end.load(Ordering::Relaxed) {
+pub(super) async fn sample(members: Vec<Client>, records: Shared) {
+    loop {
         for client in &members {
             let called_ns = now_ns();
             if let Ok(status) = client.cluster_status(true).await {

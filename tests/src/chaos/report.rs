@@ -60,6 +60,9 @@ pub struct Report {
     pub effects: BTreeMap<String, u64>,
     /// Operations by kind and outcome.
     pub operations: BTreeMap<String, Outcomes>,
+    /// Operations whose client gave up and learned the outcome later, through the request id.
+    #[serde(default)]
+    pub settled_late: usize,
     /// Reasons of refusals.
     pub refusals: BTreeMap<String, u64>,
     /// How long it took to go on, after each way in which members were lost.
@@ -74,6 +77,9 @@ pub struct Report {
     pub ruling: Ruling,
     /// Everything that the product did wrong, by that too.
     pub guilty: Vec<String>,
+    /// Command lines of processes that outlived the run.
+    #[serde(default)]
+    pub leaked_processes: Vec<String>,
 }
 
 impl Outcomes {
@@ -186,6 +192,7 @@ impl Run {
             calls: calls.len(),
             effects: effects.map(|(word, n)| (word.to_owned(), n)).collect(),
             operations,
+            settled_late: self.settled_late(),
             refusals,
             recoveries: self.recoveries(calls.values()),
             converged_ms,
@@ -193,6 +200,7 @@ impl Run {
             resubmitted: self.resubmitted,
             ruling: self.ruling.clone(),
             guilty: self.guilty.clone(),
+            leaked_processes: Vec::new(),
         }
     }
 
@@ -231,6 +239,19 @@ impl Run {
             (how.of_engine(led), weigh(&fates, bound_ms))
         });
         leaders.chain(engines).collect()
+    }
+
+    fn settled_late(&self) -> usize {
+        let stories = self.past_stories.iter().chain(&self.stories);
+        let counts = stories.map(|story| {
+            let story = lock(story);
+            story
+                .done
+                .iter()
+                .filter(|done| done.is_settled_late)
+                .count()
+        });
+        counts.sum()
     }
 
     fn operations(&self) -> (BTreeMap<String, Outcomes>, BTreeMap<String, u64>) {
@@ -305,7 +326,12 @@ impl fmt::Display for Report {
             self.calls,
             list(&self.effects)
         )?;
-        writeln!(f, "operations        {}", self.all_operations())?;
+        writeln!(
+            f,
+            "operations        {}; {} settled late",
+            self.all_operations(),
+            self.settled_late
+        )?;
         for (word, outcomes) in &self.operations {
             writeln!(f, "  {word:<15} {outcomes}")?;
         }

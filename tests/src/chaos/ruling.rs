@@ -16,18 +16,16 @@ use super::{
 use crate::{
     cloud::Record,
     judge::{
-        Change, End, Made, accepted_backwards, all_events, assigned_too_late, broken_watches,
-        came_between, done_without_a_call, forgot, is_covered,
+        Change, End, LocalRead, Made, accepted_backwards, all_events, assigned_too_late,
+        broken_watches, came_between, done_without_a_call, forgot, is_covered,
         linear::{Budget, Entry, Linear, check, shortest_story},
-        made_twice, out_of_order, read_too_early, revisions, two_leaders, went_back,
+        made_twice, missing_history, out_of_order, read_too_early, revisions, two_leaders,
+        went_back,
     },
 };
 
 /// So many findings of a kind are told; the rest is counted.
 const TOLD: usize = 10;
-
-/// Of ten histories, so many may stay undecided; with more, a run says too little to be a pass.
-const UNDECIDED_OF_TEN: usize = 1;
 
 /// What was looked at, and found.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +44,9 @@ pub struct Ruling {
     pub events: usize,
     /// Watches that were told that the history no longer reaches back.
     pub history_gone: usize,
+    /// Eras whose event history was not archived, and may therefore be incomplete.
+    #[serde(default)]
+    pub unarchived_eras: usize,
     /// What members said of themselves.
     pub samples: usize,
     /// Everything that is wrong, with the verdict that says so.
@@ -64,14 +65,10 @@ impl Ruling {
         }
     }
 
-    /// Whether too many histories are undecided for the run to say anything, or something was not recorded at all.
+    /// Whether a history is undecided, or some kind of evidence was not recorded at all.
     pub fn says_too_little(&self) -> bool {
         let seen = [self.operations, self.local_reads, self.events, self.samples];
-        if seen.contains(&0) {
-            return true;
-        }
-        let all = self.linear + self.undecided.len();
-        self.undecided.len() * 10 > all * UNDECIDED_OF_TEN
+        seen.contains(&0) || !self.undecided.is_empty()
     }
 
     /// 0: innocent. 1: the product is guilty. 2: it says too little.
@@ -120,12 +117,19 @@ fn judge_era(evidence: &Evidence, journal: &[Record], ruling: &mut Ruling) {
     ruling.events += events.len();
     ruling.history_gone += evidence.watches.iter().filter(told).count();
     ruling.samples += evidence.samples.len();
-    let changes = changes(&evidence.operations);
+    match &evidence.archive {
+        Some(archive) => {
+            let missing = missing_history(archive, &evidence.watches);
+            ruling.all_guilty("incomplete history", missing);
+        }
+        None => ruling.unarchived_eras += 1,
+    }
+    let (committed, not_in_turn) = revisions(&evidence.watches);
+    let changes = changes(&evidence.operations, &committed);
     ruling.all_guilty("assigned too late", assigned_too_late(journal, &changes));
     let done = done_without_a_call(events.values().copied(), journal);
     ruling.all_guilty("done without a call", done);
     ruling.all_guilty("watch", broken_watches(&evidence.watches));
-    let (committed, not_in_turn) = revisions(&evidence.watches);
     ruling.all_guilty("revisions", not_in_turn);
     let unheard = acknowledged_unheard(evidence, &committed);
     ruling.all_guilty("acknowledged, and no event", unheard);
@@ -136,7 +140,8 @@ fn judge_era(evidence: &Evidence, journal: &[Record], ruling: &mut Ruling) {
     let made = made(&evidence.operations);
     // Some were committed while nobody listened, and were acknowledged.
     let acknowledged = made.iter().map(|one| (one.id, one.revision));
-    let committed: BTreeSet<_> = committed.into_keys().chain(acknowledged).collect();
+    let mut committed: BTreeSet<_> = committed.into_keys().chain(acknowledged).collect();
+    committed.extend(lost_with_the_cluster(evidence, &committed));
     let early = read_too_early(&evidence.local, &made, &committed);
     ruling.all_guilty("local read of the uncommitted", early);
     ruling.all_guilty("two leaders", two_leaders(&evidence.samples));
@@ -305,7 +310,66 @@ fn made(operations: &[Recorded]) -> Vec<Made> {
     made.collect()
 }
 
-/// Acknowledged revisions of which no event tells, though somebody listened, or one after the index that was answered.
+/// Revisions that members showed just before a disaster, and that unsettled writes explain. Neither a
+/// response nor an event of such a revision need have left the cluster before it was lost.
+fn lost_with_the_cluster(evidence: &Evidence, committed: &BTreeSet<(u64, u64)>) -> Vec<(u64, u64)> {
+    let archived_ns = evidence.archive.as_ref().map_or(0, |it| it.started_ns);
+    let explained = |read: &LocalRead| {
+        let seen = read.seen.as_ref()?;
+        let unsettled = evidence.operations.iter().filter(|write| {
+            let is_unsettled = matches!(
+                &write.did,
+                Did::Changed { asked, outcome: Outcome::Unknown(_), .. } if asked.revises()
+            );
+            is_unsettled && write.stack == read.stack && write.called_ns < read.returned_ns
+        });
+        let latest = committed
+            .range((seen.id, 0)..=(seen.id, u64::MAX))
+            .next_back();
+        let gap = seen.revision.saturating_sub(latest.map_or(0, |it| it.1));
+        (gap > 0 && gap <= unsettled.count() as u64).then_some((seen.id, seen.revision))
+    };
+    let (before, after): (Vec<_>, Vec<_>) = evidence
+        .local
+        .iter()
+        .partition(|read| read.returned_ns < archived_ns);
+    let mut lost: Vec<_> = after.into_iter().filter_map(explained).collect();
+    // A stack that already showed an unrecorded revision before the archive has no excuse.
+    for seen in before.into_iter().filter_map(|read| read.seen.as_ref()) {
+        let later = (seen.id, seen.revision)..=(seen.id, u64::MAX);
+        if committed.range(later).next().is_none() {
+            lost.retain(|(id, _)| *id != seen.id);
+        }
+    }
+    lost
+}
+
+/// Whether the recordings cover every log index at which `write` may have been committed.
+///
+/// The response to a repeated request carries the current index, so `index` is only an upper bound.
+/// The lower bound is the largest index that any client knew when `write` was called.
+fn must_have_event(evidence: &Evidence, write: &Recorded, stack_id: u64, index: u64) -> bool {
+    let earlier = evidence
+        .operations
+        .iter()
+        .filter_map(|other| match other.did {
+            Did::Changed {
+                outcome: Outcome::Ok { index, .. },
+                ..
+            } if other.returned_ns < write.called_ns => Some(index),
+            _ => None,
+        });
+    let archived = evidence.archive.as_ref().map(|archive| archive.index);
+    // A stack's id is the index of its first revision.
+    let first = earlier
+        .chain(archived)
+        .map(|known| known + 1)
+        .fold(stack_id, u64::max);
+    (first..=index).all(|index| is_covered(&evidence.watches, index))
+}
+
+/// Acknowledged revisions that have no event in the recorded history, or whose event is later than
+/// the acknowledged index.
 fn acknowledged_unheard(evidence: &Evidence, committed: &BTreeMap<(u64, u64), u64>) -> Vec<String> {
     let mut guilty = Vec::new();
     for operation in &evidence.operations {
@@ -326,7 +390,7 @@ fn acknowledged_unheard(evidence: &Evidence, committed: &BTreeMap<(u64, u64), u6
         let heard = committed.get(&(*stack_id, *revision));
         let is_wrong = match heard {
             Some(heard) => heard > index,
-            None => is_covered(&evidence.watches, *index),
+            None => must_have_event(evidence, operation, *stack_id, *index),
         };
         if asked.revises() && is_wrong {
             guilty.push(format!(
@@ -341,13 +405,20 @@ fn acknowledged_unheard(evidence: &Evidence, committed: &BTreeMap<(u64, u64), u6
 }
 
 /// What each request declares of objects, where that does not depend on what was there.
-fn changes(operations: &[Recorded]) -> Vec<Change> {
+fn changes(operations: &[Recorded], committed: &BTreeMap<(u64, u64), u64>) -> Vec<Change> {
     let mut changes = Vec::new();
     for operation in operations {
         let Did::Changed { asked, outcome, .. } = &operation.did else {
             continue;
         };
         let index = match outcome {
+            // The event has the exact index. A write that was settled late reports a much larger one.
+            Outcome::Ok {
+                stack_id,
+                revision,
+                changed: true,
+                index,
+            } => Some(*committed.get(&(*stack_id, *revision)).unwrap_or(index)),
             Outcome::Ok { index, .. } => Some(*index),
             Outcome::Unknown(_) => None,
             Outcome::Refused(_) => continue,

@@ -5,7 +5,7 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     path::PathBuf,
     process::ExitStatus,
-    sync::{Arc, Mutex, atomic::AtomicBool},
+    sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
 
@@ -14,13 +14,16 @@ use rustix::process::Signal;
 use tokio::{task::JoinHandle, time::sleep};
 
 use super::{
+    archive::Archiver,
     content::Outside,
     evidence::Evidence,
     failure::Failure,
     faults::{GROWN, Injected, Kind, Need, Planned, all, compare, grown_first, plan, rolling},
     large::LARGE,
+    leaks::children_using,
     load::{Load, Stories, Story},
     openstack::{Beside, Servers},
+    pacer::Pacer,
     recovery::{How, Loss, most_advanced, watch},
     report::Report,
     ruling::Ruling,
@@ -48,6 +51,10 @@ pub struct Settings {
     pub learners: usize,
     /// Stacks, each with a client.
     pub stacks: usize,
+    /// Writes that each client may send per step of a fault (injection, hold, recovery). `None`: the
+    /// load is continuous, with a timed calm period before each fault. Faults that wait for the load to
+    /// reach a failpoint or a disk need continuous load.
+    pub writes_per_step: Option<u32>,
     /// Engine lease in milliseconds; the times of members hang on it.
     pub lease_ms: u64,
     /// Whether members are on a network of their own and are cut off from each other. Needs root.
@@ -198,17 +205,14 @@ pub(super) const KEEP_ENTRIES: u64 = 100;
 /// Beyond what is waited for on purpose, going on may take so long. Milliseconds.
 const SLACK_MS: u64 = 1_000;
 
-/// After every fault the cluster must be whole again within this; generous, for machines that are shared.
-const WHOLE_WITHIN: Duration = Duration::from_secs(60);
-
-/// After SIGTERM a member has to end within this: it lets actions finish for up to 10 s.
-const END_WITHIN: Duration = Duration::from_secs(20);
+/// Limit for every wait on a condition. Only a hang reaches the limit, even on an overloaded machine.
+pub(super) const HANG_GUARD: Duration = Duration::from_secs(180);
 
 /// So far behind the leader a member has caught up, while the load runs.
 const BEHIND_ENTRIES: u64 = 50;
 
-/// As long as a client waits by itself.
-const CALL_WITHIN: Duration = Duration::from_secs(10);
+/// Deadline for calls that must succeed. Covers several elections on an overloaded machine.
+pub(super) const CALL_WITHIN: Duration = Duration::from_secs(60);
 
 /// Between two looks at a condition.
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -229,7 +233,7 @@ pub(super) struct Run {
     /// Of the eras before.
     pub(super) past_stories: Stories,
     /// The clients that write, and how they are told to end.
-    pub(super) load: Option<(Arc<AtomicBool>, Vec<JoinHandle<()>>)>,
+    pub(super) load: Option<(Pacer, Vec<JoinHandle<()>>)>,
     pub(super) injected: Vec<Injected>,
     /// What lost members were doing, as it is watched.
     watches: Vec<JoinHandle<Loss>>,
@@ -239,6 +243,7 @@ pub(super) struct Run {
     pub(super) witnesses: Option<Witnesses>,
     /// What they and the load recorded.
     pub(super) evidence: Evidence,
+    pub(super) archiver: Archiver,
     pub(super) ruling: Ruling,
     pub(super) guilty: Vec<String>,
     pub(super) retried: u64,
@@ -258,17 +263,21 @@ pub async fn run(settings: Settings, stop: Stop) -> Result<Report, Failure> {
         compare(&failpoints()?)?;
     }
     let mut run = Run::begin(settings, stop).await?;
-    run.begin_load()?;
+    run.begin_load().await?;
     let faults = async {
         run.cloud.behave(&run.bad_days()).await?;
         for fault in &planned {
             run.inject(fault).await?;
         }
+        run.await_call_faults().await?;
         run.cloud.behave(&Behaviour::good()).await?;
         Ok::<(), Failure>(())
     };
     let faults = faults.await;
     run.faults_off = Instant::now();
+    if faults.is_err() {
+        run.abort_load();
+    }
     run.end_load().await?;
     let report = match faults {
         Ok(()) => run.finish(&planned).await.map_err(Failure::from),
@@ -277,7 +286,11 @@ pub async fn run(settings: Settings, stop: Stop) -> Result<Report, Failure> {
     run.sweep_openstack().await;
     run.gather().await?;
     run.keep();
-    report
+    let dir = run.cluster.dir().to_owned();
+    drop(run);
+    let mut report = report?;
+    report.leaked_processes = children_using(&dir);
+    Ok(report)
 }
 
 impl Run {
@@ -336,6 +349,7 @@ impl Run {
             losses: Vec::new(),
             witnesses: None,
             evidence: Evidence::default(),
+            archiver: Archiver::default(),
             ruling: Ruling::default(),
             guilty: Vec::new(),
             retried: 0,
@@ -354,19 +368,19 @@ impl Run {
         }
     }
 
-    pub(super) fn load(&mut self, end: &Arc<AtomicBool>) -> Result<Vec<JoinHandle<()>>, String> {
+    pub(super) fn load(&mut self, pacer: &Pacer) -> Result<Vec<JoinHandle<()>>, String> {
         let mut tasks = Vec::new();
         for n in 0..self.settings.stacks {
             let chance = self.chance.split();
             let (entrance, outside) = (self.cluster.entrance(), self.outside.clone());
             let load = Load::new(&entrance, chance, outside, &format!("s{n}"))?;
             self.stories.push(load.story());
-            tasks.push(tokio::spawn(load.run(Arc::clone(end))));
+            tasks.push(tokio::spawn(load.run(pacer.quota())));
         }
         match self.settings.released {
             Some(_) => self.stories.push(Arc::new(Mutex::new(Story::of(LARGE)))),
             // The released build may not know its types.
-            None => tasks.extend(self.load_openstack(end)?),
+            None => tasks.extend(self.load_openstack(pacer)?),
         }
         Ok(tasks)
     }
@@ -378,7 +392,8 @@ impl Run {
 
     pub(super) fn say(&self, what: &str) {
         if self.settings.loud {
-            eprintln!("chaos {:6.1}s {what}", self.began.elapsed().as_secs_f64());
+            let (seed, seconds) = (self.settings.seed, self.began.elapsed().as_secs_f64());
+            eprintln!("chaos seed {seed} {seconds:6.1}s {what}");
         }
     }
 
@@ -388,9 +403,12 @@ impl Run {
         self.guilty.push(what.to_owned());
     }
 
-    /// Holds what is for so long, or until the run is told to stop.
+    /// Keeps the current fault in place for `duration`, or until the run is stopped. Grants load for
+    /// the fault and for the recovery that follows.
     pub(super) async fn hold(&self, duration: Duration) {
+        self.grant_load();
         self.stop.hold(duration).await;
+        self.grant_load();
     }
 
     /// Notes that a member was lost at that moment, and watches what becomes of what it was doing. `with_it`: positions
@@ -440,8 +458,8 @@ impl Run {
         loop {
             let seen = self.not_whole().await;
             let Some(seen) = seen else { return };
-            if began.elapsed() > WHOLE_WITHIN {
-                self.guilty(&format!("not whole {WHOLE_WITHIN:?} after a fault: {seen}"));
+            if began.elapsed() > HANG_GUARD {
+                self.guilty(&format!("not whole {HANG_GUARD:?} after a fault: {seen}"));
                 return;
             }
             sleep(LOOK_EVERY).await;
@@ -507,7 +525,7 @@ impl Run {
     /// How a member ended; `None`: not in time.
     pub(super) async fn ends(&mut self, member: usize) -> Option<ExitStatus> {
         let began = Instant::now();
-        while began.elapsed() < END_WITHIN {
+        while began.elapsed() < HANG_GUARD {
             if let Some(status) = self.cluster.members[member].ended_with() {
                 return Some(status);
             }

@@ -4,19 +4,20 @@ use std::{
     collections::BTreeSet,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
 
 use anneal_client::{Client, Error, Read, RequestId, StackName};
-use tokio::time::sleep;
 
 use super::{
     content::{Content, Dialect, Item, Outside, Patch},
     history::{Asked, Outcome},
-    load::{HASTY, PATIENT, again_after_unknown, ask, contradicts, send},
+    load::{HASTY, PATIENT, again_after_unknown, ask_unless_aborted, contradicts, pause, send},
+    pacer::Quota,
     record::{Did, Recorded, Shared, now_ns, open, seen},
+    settle::{MAX_UNSETTLED, Unsettled},
 };
 use crate::{Chance, Entrance};
 
@@ -47,6 +48,7 @@ pub(super) struct Writer {
     pub(super) records: Shared,
     /// Revisions that it was told of.
     pub(super) revisions: Vec<u64>,
+    unsettled: Unsettled,
 }
 
 impl Writer {
@@ -77,25 +79,43 @@ impl Writer {
             name: StackName::new(stack),
             records: Arc::clone(records),
             revisions: Vec::new(),
+            unsettled: Unsettled::new(entrance.client(PATIENT)?),
         })
     }
 
     /// Goes on until it is told to end; what answers contradict each other.
-    pub(super) async fn run(mut self, end: Arc<AtomicBool>) -> Vec<String> {
+    pub(super) async fn run(mut self, mut quota: Quota) -> Vec<String> {
         let mut broken = Vec::new();
-        while !end.load(Ordering::Relaxed) {
+        while quota.acquire(pause(&mut self.chance, PAUSE_MS)).await {
             let asked = self.draw();
             let base = match asked {
                 Asked::Patch(_) | Asked::Up(_) | Asked::Delete if self.chance.per_mille(400) => {
-                    self.look().await
+                    quota.unless_stopped(self.look()).await.flatten()
                 }
                 _ => None,
             };
-            broken.extend(self.carry_out(asked, base).await);
-            let pause = self.chance.between(PAUSE_MS.0, PAUSE_MS.1);
-            sleep(Duration::from_millis(pause)).await;
+            broken.extend(self.carry_out(asked, base, &quota).await);
+            broken.extend(self.settle(MAX_UNSETTLED - 1, &quota).await);
         }
+        broken.extend(self.settle(0, &quota).await);
         broken
+    }
+
+    /// Settles unknown outcomes until at most `keep` remain, and returns the failures.
+    async fn settle(&mut self, keep: usize, quota: &Quota) -> Vec<String> {
+        let mut failures = Vec::new();
+        while let Some((position, settled)) = self.unsettled.settle_oldest(keep, quota).await {
+            let record = &mut open(&self.records).operations[position];
+            match (settled, &mut record.did) {
+                (Ok(settled), Did::Changed { outcome, .. }) => {
+                    *outcome = settled;
+                    record.returned_ns = now_ns();
+                }
+                (Ok(_), read) => unreachable!("only writes are settled, not {read}"),
+                (Err(why), _) => failures.push(why),
+            }
+        }
+        failures
     }
 
     fn draw(&mut self) -> Asked {
@@ -178,7 +198,12 @@ impl Writer {
     }
 
     /// Asks, half of the time again if the outcome is unknown, and now and then again though it is known.
-    async fn carry_out(&mut self, asked: Asked, base: Option<u64>) -> Option<String> {
+    async fn carry_out(
+        &mut self,
+        asked: Asked,
+        base: Option<u64>,
+        quota: &Quota,
+    ) -> Option<String> {
         let request = RequestId::fresh();
         let called_ns = now_ns();
         let sent = || {
@@ -191,9 +216,9 @@ impl Writer {
                 &request,
             )
         };
-        let mut outcome = ask(self.within, sent()).await;
+        let mut outcome = ask_unless_aborted(quota, self.within, sent()).await;
         if matches!(outcome, Outcome::Unknown(_)) && self.chance.per_mille(500) {
-            let second = ask(self.within, sent()).await;
+            let second = ask_unless_aborted(quota, self.within, sent()).await;
             outcome = again_after_unknown(outcome, second, &asked);
         }
         let returned = Recorded {
@@ -209,7 +234,7 @@ impl Writer {
         };
         let mut broken = None;
         if matches!(outcome, Outcome::Ok { .. }) && self.chance.per_mille(100) {
-            let second = ask(self.within, sent()).await;
+            let second = ask_unless_aborted(quota, self.within, sent()).await;
             // What found nothing to do without the log may find something later.
             let is_rollback = matches!(asked, Asked::Rollback { .. });
             if !is_rollback && contradicts(&outcome, &second) {
@@ -222,7 +247,11 @@ impl Writer {
         if let (Outcome::Ok { revision, .. }, true) = (&outcome, asked != Asked::Delete) {
             self.revisions.push(*revision);
         }
-        open(&self.records).operations.push(returned);
+        let mut records = open(&self.records);
+        if matches!(outcome, Outcome::Unknown(_)) {
+            self.unsettled.push(records.operations.len(), request);
+        }
+        records.operations.push(returned);
         broken
     }
 }

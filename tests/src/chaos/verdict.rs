@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_client::{Read, RequestId, StackName, v1};
+use anneal_client::{Read, StackName, v1};
 
 use super::{content::Content, finish::lock, load::submit_once, run::Run, shared::STACKS};
 use crate::{
@@ -141,7 +141,7 @@ impl Run {
                 )),
             }
             let name = StackName::new(&stack);
-            match self.client.check(&RequestId::fresh(), &name).await {
+            match self.check(&name).await {
                 Ok(reply) if reply.drifts.is_empty() && reply.failures.is_empty() => {}
                 other => self.guilty(&format!("{stack}: a check found {other:?}")),
             }

@@ -1,20 +1,16 @@
 //! Watchers: of all stacks or of one, of one member or of any, some slow, some broken off again and again. They write down
 //! what the stream itself says, before any client could put it in order; one uses the client library, as people do.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
+use std::time::Duration;
 
 use anneal_client::{
     Client, Error, From, StackName, WatchItem,
     v1::{self, events_client::EventsClient, watch_reply::Reply},
 };
 use tokio::time::{sleep, timeout};
+use tonic::{Code, transport::Channel};
 
+use super::pacer::Quota;
 use crate::{
     Chance, Entrance,
     judge::{End, Event, Heard, Place, Recording, Scope, Start},
@@ -27,7 +23,7 @@ const SILENCE: Duration = Duration::from_secs(6);
 const CONNECTED_WITHIN: Duration = Duration::from_secs(2);
 
 /// Between two tries.
-const TRY_EVERY: Duration = Duration::from_millis(200);
+const TRY_EVERY: Duration = Duration::from_millis(300);
 
 /// How a watch can't be served any more: the code of gRPC that says so (`OUT_OF_RANGE`).
 const HISTORY_GONE: i32 = 11;
@@ -51,6 +47,8 @@ pub(super) struct Watcher {
     pub(super) breaks: bool,
     /// Whether it stops listening for a while now and then.
     pub(super) is_slow: bool,
+    /// The connection to reuse while the watched stack does not exist, which saves TLS handshakes.
+    pub(super) idle_connection: Option<Channel>,
 }
 
 pub(super) fn event(event: &v1::Event) -> Event {
@@ -77,15 +75,16 @@ fn cursor(start: Start, heard: &[Heard]) -> Start {
 
 impl Watcher {
     /// Watches until it is told to end.
-    pub(super) async fn run(mut self, end: Arc<AtomicBool>) -> Vec<Recording> {
+    pub(super) async fn run(mut self, quota: Quota) -> Vec<Recording> {
         let mut recordings = Vec::new();
         let mut start = match self.scope {
             Scope::All => Start::Now,
             Scope::Named(_) => Start::Oldest,
         };
-        while !end.load(Ordering::Relaxed) {
+        loop {
             let mut heard = Vec::new();
-            let ended = self.listen(start, &mut heard, &end).await;
+            let listened = quota.unless_stopped(self.listen(start, &mut heard)).await;
+            let ended = listened.unwrap_or_else(|| (!heard.is_empty()).then_some(End::Broken));
             let next = match ended {
                 // What is kept is more than one that breaks off ever gets through.
                 Some(End::HistoryGone) if self.breaks => Start::Now,
@@ -102,22 +101,23 @@ impl Watcher {
                 });
             }
             start = next;
-            sleep(TRY_EVERY).await;
+            if quota.unless_stopped(sleep(TRY_EVERY)).await.is_none() {
+                return recordings;
+            }
         }
-        recordings
     }
 
     /// One stream of one member. `None`: it never began.
-    async fn listen(
-        &mut self,
-        start: Start,
-        heard: &mut Vec<Heard>,
-        end: &AtomicBool,
-    ) -> Option<End> {
-        let member = self.chance.one(&self.members)?.clone();
-        let entrance = self.entrance.at(&member);
-        let connected = timeout(CONNECTED_WITHIN, entrance.connect()).await;
-        let mut client = EventsClient::new(connected.ok()?.ok()?);
+    async fn listen(&mut self, start: Start, heard: &mut Vec<Heard>) -> Option<End> {
+        let connection = match self.idle_connection.take() {
+            Some(connection) => connection,
+            None => {
+                let entrance = self.entrance.at(self.chance.one(&self.members)?);
+                let connected = timeout(CONNECTED_WITHIN, entrance.connect()).await;
+                connected.ok()?.ok()?
+            }
+        };
+        let mut client = EventsClient::new(connection.clone());
         let stack = match &self.scope {
             Scope::All => String::new(),
             Scope::Named(name) => name.clone(),
@@ -137,10 +137,13 @@ impl Watcher {
         let mut stream = match timeout(SILENCE, client.watch(request)).await.ok()? {
             Ok(stream) => stream.into_inner(),
             Err(status) if status.code() as i32 == HISTORY_GONE => return Some(End::HistoryGone),
-            Err(_) => return None,
+            Err(status) => {
+                self.idle_connection = (status.code() == Code::NotFound).then_some(connection);
+                return None;
+            }
         };
         let mut until = self.chance.between(BREAKS_AFTER.0, BREAKS_AFTER.1);
-        while !end.load(Ordering::Relaxed) {
+        loop {
             match timeout(SILENCE, stream.message()).await {
                 Ok(Ok(Some(reply))) => heard.extend(taken(&reply)),
                 Ok(Ok(None)) => return Some(End::Gone),
@@ -161,7 +164,6 @@ impl Watcher {
                 }
             }
         }
-        Some(End::Broken)
     }
 }
 
@@ -174,10 +176,10 @@ fn taken(reply: &v1::WatchReply) -> Option<Heard> {
 }
 
 /// What a client hears that follows all stacks over whatever member answers.
-pub(super) async fn follow(client: Client, end: Arc<AtomicBool>) -> Vec<Recording> {
+pub(super) async fn follow(client: Client, quota: Quota) -> Vec<Recording> {
     let mut recordings = Vec::new();
     let mut from = From::Now;
-    while !end.load(Ordering::Relaxed) {
+    while quota.unless_stopped(async {}).await.is_some() {
         let mut watch = client.watch_namespace("default", from);
         let start = match from {
             From::Now => Start::Now,
@@ -186,8 +188,8 @@ pub(super) async fn follow(client: Client, end: Arc<AtomicBool>) -> Vec<Recordin
         };
         let mut heard = Vec::new();
         let mut ended = End::Broken;
-        while !end.load(Ordering::Relaxed) {
-            match timeout(SILENCE, watch.next()).await {
+        while let Some(next) = quota.unless_stopped(timeout(SILENCE, watch.next())).await {
+            match next {
                 Ok(Ok(Some(WatchItem::Event(one)))) => heard.push(Heard::Event(event(&one))),
                 Ok(Ok(Some(WatchItem::Progress(index)))) => heard.push(Heard::Progress(index)),
                 Ok(Ok(Some(WatchItem::Stack { .. }))) | Err(_) => {}
@@ -226,11 +228,16 @@ pub(super) async fn listing(
     read: anneal_client::Read,
 ) -> Result<Recording, Error> {
     let events = client.list_events(stack, None, read).all().await?;
+    Ok(listed(called, &stack.name, &events))
+}
+
+/// Converts a listing of one stack's events to a recording.
+pub(super) fn listed(called: &str, stack: &str, events: &[v1::Event]) -> Recording {
     let heard: Vec<Heard> = events.iter().map(|one| Heard::Event(event(one))).collect();
     let first: Option<Place> = events.first().map(|one| (one.index, one.sequence));
-    Ok(Recording {
+    Recording {
         watcher: called.to_owned(),
-        scope: Scope::Named(stack.name.clone()),
+        scope: Scope::Named(stack.to_owned()),
         // Everything of it: nothing of a stack is from before its id.
         start: match first {
             Some((index, 0)) => Start::After((index - 1, u32::MAX)),
@@ -238,5 +245,5 @@ pub(super) async fn listing(
         },
         heard,
         end: End::Broken,
-    })
+    }
 }

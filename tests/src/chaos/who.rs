@@ -7,11 +7,8 @@ use tokio::time::sleep;
 
 use super::{
     failure::Failure,
-    run::{LOOK_EVERY, Run},
+    run::{CALL_WITHIN, HANG_GUARD, LOOK_EVERY, Run},
 };
-
-/// A leader must be known within this, before a fault that needs one.
-const LED_WITHIN: Duration = Duration::from_secs(30);
 
 /// A call to one member alone gives up after this.
 const MEMBER_DEADLINE: Duration = Duration::from_secs(2);
@@ -31,6 +28,12 @@ impl Run {
         let entrance = self.cluster.entrance();
         let member = self.cluster.members[member].address();
         entrance.at(member).client(MEMBER_DEADLINE)
+    }
+
+    /// Like [`Self::client_of`], for calls that must succeed however slowly the member responds.
+    pub(super) fn patient_client_of(&self, member: usize) -> Result<Client, String> {
+        let address = self.cluster.members[member].address();
+        self.cluster.entrance().at(address).client(CALL_WITHIN)
     }
 
     /// Position of any member.
@@ -76,9 +79,9 @@ impl Run {
                 }
                 Err(error) => error.to_string(),
             };
-            if began.elapsed() > LED_WITHIN {
+            if began.elapsed() > HANG_GUARD {
                 return Err(Failure::Product(format!(
-                    "nobody leads after {LED_WITHIN:?}: {seen}"
+                    "nobody leads after {HANG_GUARD:?}: {seen}"
                 )));
             }
             sleep(LOOK_EVERY).await;
@@ -108,9 +111,9 @@ impl Run {
                 },
                 Err(error) => error.to_string(),
             };
-            if began.elapsed() > LED_WITHIN {
+            if began.elapsed() > HANG_GUARD {
                 return Err(Failure::Product(format!(
-                    "{address} is not known as a member after {LED_WITHIN:?}: {seen}"
+                    "{address} is not known as a member after {HANG_GUARD:?}: {seen}"
                 )));
             }
             sleep(LOOK_EVERY).await;
@@ -127,7 +130,7 @@ impl Run {
         let others: Vec<_> = (0..self.cluster.members.len())
             .filter(|n| *n != known.position && !with_it.contains(n))
             .collect();
-        while began.elapsed() < LED_WITHIN {
+        while began.elapsed() < HANG_GUARD {
             for other in &others {
                 let status = self.client_of(*other)?.cluster_status(true).await;
                 let leader = status.map_or(0, |status| status.leader);
@@ -139,7 +142,7 @@ impl Run {
         }
         let id = known.id;
         Err(Failure::Product(format!(
-            "{LED_WITHIN:?} without member {id}, and nobody leads instead"
+            "{HANG_GUARD:?} without member {id}, and nobody leads instead"
         )))
     }
 }

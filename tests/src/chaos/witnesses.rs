@@ -1,17 +1,12 @@
 //! The clients beside the load: writers that share stacks, readers, watchers. They begin and end together.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
-use tokio::{task::JoinHandle, time::timeout};
+use tokio::task::JoinHandle;
 
 use super::{
     content::Outside,
+    pacer::Pacer,
     reads::{Reader, client_of, sample},
     record::{Records, Shared, open},
     shared::{STACKS, WRITERS, Writer},
@@ -28,16 +23,14 @@ const CALL_WITHIN: Duration = Duration::from_secs(10);
 /// Readers that each member has.
 const READERS_A_MEMBER: usize = 1;
 
-/// A watcher that is told to end hears that after its pause at the latest.
-const ENDED_WITHIN: Duration = Duration::from_secs(30);
-
 /// Those that go on until the cluster has converged.
 pub(super) struct Witnesses {
     pub(super) records: Shared,
-    end: Arc<AtomicBool>,
+    /// Controls the readers, the sampler and the watchers. The writers share the pacer of the load.
+    pub(super) pacer: Pacer,
     writers: Vec<JoinHandle<Vec<String>>>,
     readers: Vec<JoinHandle<Result<(), String>>>,
-    sampler: JoinHandle<()>,
+    sampler: JoinHandle<Option<()>>,
     watchers: Vec<JoinHandle<Vec<Recording>>>,
 }
 
@@ -61,11 +54,11 @@ impl Witnesses {
     pub(super) fn begin(
         place: &Place<'_>,
         chance: &mut Chance,
-        load_end: &Arc<AtomicBool>,
+        load: &Pacer,
     ) -> Result<Self, String> {
         let records = Shared::default();
-        let end = Arc::new(AtomicBool::new(false));
-        let watchers = watchers(place, chance, &end)?;
+        let pacer = Pacer::new(load.is_bounded());
+        let watchers = watchers(place, chance, &pacer)?;
         let mut writers = Vec::new();
         for stack in STACKS {
             for number in 0..WRITERS {
@@ -78,7 +71,7 @@ impl Witnesses {
                     number,
                     &records,
                 )?;
-                writers.push(tokio::spawn(writer.run(Arc::clone(load_end))));
+                writers.push(tokio::spawn(writer.run(load.quota())));
             }
         }
         let mut stacks = place.stacks.clone();
@@ -95,14 +88,15 @@ impl Witnesses {
                     stacks: stacks.clone(),
                     records: Arc::clone(&records),
                 };
-                readers.push(tokio::spawn(reader.run(Arc::clone(&end))));
+                readers.push(tokio::spawn(reader.run(pacer.quota())));
             }
             clients.push(client_of(&place.entrance, member)?);
         }
-        let sampler = tokio::spawn(sample(clients, Arc::clone(&records), Arc::clone(&end)));
+        let sampler = sample(clients, Arc::clone(&records));
+        let sampler = tokio::spawn(pacer.quota().unless_stopped(sampler));
         Ok(Self {
             records,
-            end,
+            pacer,
             writers,
             readers,
             sampler,
@@ -127,7 +121,7 @@ impl Witnesses {
     /// # Errors
     /// When one failed.
     pub(super) async fn finish(self) -> Result<(Records, Vec<Recording>), String> {
-        self.end.store(true, Ordering::Relaxed);
+        self.pacer.stop();
         for reader in self.readers {
             reader
                 .await
@@ -136,8 +130,7 @@ impl Witnesses {
         self.sampler.await.map_err(|e| e.to_string())?;
         let mut recordings = Vec::new();
         for watcher in self.watchers {
-            let ended = timeout(ENDED_WITHIN, watcher).await;
-            let ended = ended.map_err(|_| "a watcher does not end".to_owned())?;
+            let ended = watcher.await;
             recordings.extend(ended.map_err(|e| format!("a watcher failed: {e}"))?);
         }
         let records = std::mem::take(&mut *open(&self.records));
@@ -149,10 +142,10 @@ impl Witnesses {
 fn watchers(
     place: &Place<'_>,
     chance: &mut Chance,
-    end: &Arc<AtomicBool>,
+    pacer: &Pacer,
 ) -> Result<Vec<JoinHandle<Vec<Recording>>>, String> {
     let client = place.entrance.client(CALL_WITHIN)?;
-    let mut tasks = vec![tokio::spawn(follow(client, Arc::clone(end)))];
+    let mut tasks = vec![tokio::spawn(follow(client, pacer.quota()))];
     let mut watch = |called: String, scope, members, breaks, is_slow| {
         let watcher = Watcher {
             called,
@@ -162,8 +155,9 @@ fn watchers(
             chance: chance.split(),
             breaks,
             is_slow,
+            idle_connection: None,
         };
-        tasks.push(tokio::spawn(watcher.run(Arc::clone(end))));
+        tasks.push(tokio::spawn(watcher.run(pacer.quota())));
     };
     for member in &place.members {
         let called = format!("all-of-{member}");

@@ -108,17 +108,22 @@ impl Behaviour {
         }
     }
 
-    /// What goes wrong with the next call.
-    pub fn draw(&self, chance: &mut Chance) -> Option<Fault> {
-        let mut drawn = chance.between(0, 1000);
-        for (fault, often) in [
+    /// Returns each fault with its rate in thousandths of all calls.
+    pub(super) fn rates(&self) -> [(Fault, u64); 6] {
+        [
             (Fault::Slow, self.slow),
             (Fault::FailBefore, self.fail_before),
             (Fault::FailAfter, self.fail_after),
             (Fault::Throttle, self.throttle),
             (Fault::Hang, self.hang),
             (Fault::LandLate, self.land_late),
-        ] {
+        ]
+    }
+
+    /// What goes wrong with the next call.
+    pub fn draw(&self, chance: &mut Chance) -> Option<Fault> {
+        let mut drawn = chance.between(0, 1000);
+        for (fault, often) in self.rates() {
             if drawn < often {
                 return Some(fault);
             }

@@ -1,6 +1,7 @@
 //! The cloud over HTTP: objects below `/objects`, and below `/control` what the harness tells it.
 
 use std::{
+    collections::BTreeSet,
     path::Path,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -27,12 +28,17 @@ use crate::Chance;
 /// Longer than any caller waits.
 const SILENCE: Duration = Duration::from_secs(60);
 
+/// After this many calls, every enabled fault that was not drawn yet is injected at the next
+/// opportunity, so that short runs see the rare faults too.
+const CALLS_BEFORE_FORCING: u64 = 100;
+
 struct Cloud {
     world: World,
     journal: Journal,
     behaviour: Behaviour,
     chance: Chance,
     calls: u64,
+    injected: BTreeSet<Fault>,
 }
 
 impl Cloud {
@@ -62,6 +68,7 @@ pub async fn serve(listener: tokio::net::TcpListener, journal: &Path) -> std::io
         behaviour: Behaviour::good(),
         chance: Chance::of(0),
         calls: 0,
+        injected: BTreeSet::new(),
     }));
     let router = Router::new()
         .route("/control/{what}", any(control))
@@ -201,10 +208,16 @@ fn come(
     let cloud = &mut *cloud;
     let behaviour = &cloud.behaviour;
     cloud.calls += 1;
-    let mut drawn = behaviour.draw(&mut cloud.chance);
-    if drawn == Some(Fault::LandLate) && (call.fence.is_none() || call.operation.is_look()) {
-        drawn = None;
+    let can_land_late = call.fence.is_some() && !call.operation.is_look();
+    let applies = |fault: &Fault| *fault != Fault::LandLate || can_land_late;
+    let mut drawn = behaviour.draw(&mut cloud.chance).filter(applies);
+    if drawn.is_none() && cloud.calls > CALLS_BEFORE_FORCING {
+        let enabled = behaviour.rates().into_iter().filter(|(_, rate)| *rate > 0);
+        drawn = enabled
+            .map(|(fault, _)| fault)
+            .find(|fault| applies(fault) && !cloud.injected.contains(fault));
     }
+    cloud.injected.extend(drawn);
     let mut wait_ms = behaviour.pace_ms;
     if drawn == Some(Fault::Slow) {
         wait_ms += cloud.chance.between(0, behaviour.slow_ms + 1);

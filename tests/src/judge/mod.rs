@@ -5,6 +5,7 @@
 
 mod acts;
 mod anew;
+mod archive;
 mod calls;
 pub mod linear;
 mod local;
@@ -18,6 +19,7 @@ mod watches;
 
 pub use acts::done_without_a_call;
 pub use anew::{Beginning, acted_unasked, came_between, forgotten};
+pub use archive::{Archive, ArchivedStack, missing_history};
 pub use calls::{Call, calls, is_by_provider};
 pub use local::{LocalRead, Made, Restart, Seen, read_too_early, went_back};
 pub use made::made_twice;

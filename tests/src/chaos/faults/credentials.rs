@@ -1,18 +1,15 @@
 //! Certificates and encryption keys are replaced while everything runs: faults only if somebody notices.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use rustix::process::Signal;
 use tokio::time::sleep;
 
 use super::{
-    super::run::{LOOK_EVERY, Run},
+    super::run::{HANG_GUARD, LOOK_EVERY, Run},
     Failure, Kind, Need, Seen,
 };
 use crate::Credentials;
-
-/// Members that are told look at once, and the others within some seconds.
-const TAKEN_WITHIN: Duration = Duration::from_secs(60);
 
 pub(super) fn kinds() -> Vec<Kind> {
     vec![
@@ -52,7 +49,7 @@ impl Run {
                     began.elapsed().as_secs_f64()
                 ));
             }
-            if began.elapsed() > TAKEN_WITHIN {
+            if began.elapsed() > HANG_GUARD {
                 self.guilty(&format!("{waits} members did not say that {taken}"));
                 return Ok("not taken".to_owned());
             }

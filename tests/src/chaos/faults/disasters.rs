@@ -10,16 +10,12 @@ use super::{
     super::{
         era::Anew,
         record::now_ns,
-        run::{LOOK_EVERY, Run},
+        run::{HANG_GUARD, LOOK_EVERY, Run},
     },
     Failure, Kind, Need, Seen,
 };
 use crate::{cloud::now_us, judge::Beginning};
 
-/// So long at least the load goes on after a backup, so that something is lost with the rest.
-const SINCE_BACKUP: Duration = Duration::from_secs(3);
-/// The provider gives a call up before that, however often the cloud fails it.
-const CALLS_END_WITHIN: Duration = Duration::from_secs(60);
 /// Looks in a row that have to find no call.
 const QUIET_LOOKS: u32 = 3;
 
@@ -38,15 +34,15 @@ pub(super) fn kinds() -> Vec<Kind> {
 
 impl Run {
     async fn lose_quorum(&mut self, hold: Duration) -> Result<Seen, Failure> {
+        self.archive_before_disaster().await;
         let survivor = self.any_member_that_votes();
         for lost in (0..self.cluster.members.len()).filter(|n| *n != survivor) {
             self.kill_now(lost)?;
         }
         self.hold(hold).await;
-        let status = self.client_of(survivor)?.cluster_status(true).await;
+        let status = self.patient_client_of(survivor)?.cluster_status(true).await;
         let status = status.map_err(|error| Failure::Product(error.to_string()))?;
         self.kill_now(survivor)?;
-        let at_us = self.nothing_is_left().await;
         let before = self.end_era().await?;
 
         let directory = self.cluster.members[survivor].data_dir().to_owned();
@@ -59,7 +55,7 @@ impl Run {
             )));
         }
         let anew = Anew {
-            at_us,
+            at_us: self.nothing_is_left().await,
             known_until_ns: now_ns(),
             ..begun
         };
@@ -78,21 +74,24 @@ impl Run {
         self.command(&["cluster", "backup", &file]).await?;
         let known_until_ns = now_ns();
         self.command(&["cluster", "inspect", &file]).await?;
-        self.hold(SINCE_BACKUP + hold).await;
+        // The restore must lose some acknowledged writes.
+        self.await_progress().await;
+        self.hold(hold).await;
+        self.archive_before_disaster().await;
         for member in 0..self.cluster.members.len() {
             self.kill_now(member)?;
         }
-        let at_us = self.nothing_is_left().await;
         let before = self.end_era().await?;
 
-        let fresh = self.cluster.dir().join(format!("restored-{at_us}"));
+        let fresh = self.cluster.dir().join(format!("restored-{}", now_us()));
         let directory = fresh.to_string_lossy();
         let restore = ["restore", &file, "--data-dir", &directory];
+        let begun = self.begun(&restore).await?;
         let anew = Anew {
-            at_us,
+            at_us: self.nothing_is_left().await,
             whole_until_ns,
             known_until_ns,
-            ..self.begun(&restore).await?
+            ..begun
         };
         let Beginning { index, .. } = anew.beginning();
         let first = self.any_member_that_votes();
@@ -103,13 +102,19 @@ impl Run {
         ))
     }
 
+    /// Lists the history while the cluster still exists, and keeps the load running into the disaster.
+    async fn archive_before_disaster(&mut self) {
+        self.archive_history().await;
+        self.grant_load();
+    }
+
     /// Waits for the calls that the provider got from members before they were killed, and gives the time then. They outlive their
     /// engines, and would be taken for calls of the next cluster.
     async fn nothing_is_left(&self) -> u64 {
         let began = Instant::now();
         // One that is on its way has no file yet.
         let mut quiet = 0;
-        while quiet < QUIET_LOOKS && began.elapsed() < CALLS_END_WITHIN {
+        while quiet < QUIET_LOOKS && began.elapsed() < HANG_GUARD {
             sleep(LOOK_EVERY).await;
             quiet = if self.plugins.is_busy() { 0 } else { quiet + 1 };
         }

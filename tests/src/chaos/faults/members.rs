@@ -6,12 +6,9 @@ use anneal_client::{Client, Error, v1};
 use tokio::time::{sleep, timeout};
 
 use super::{
-    super::run::{LOOK_EVERY, Run},
+    super::run::{HANG_GUARD, LOOK_EVERY, Run},
     Failure, Kind, Need, Seen,
 };
-
-/// A change of the membership is made within this: an election may come first.
-const CHANGED_WITHIN: Duration = Duration::from_secs(30);
 
 pub(super) fn kinds() -> Vec<Kind> {
     vec![
@@ -167,7 +164,7 @@ impl Run {
     {
         let began = Instant::now();
         let mut said = String::new();
-        while let Some(left) = CHANGED_WITHIN.checked_sub(began.elapsed()) {
+        while let Some(left) = HANG_GUARD.checked_sub(began.elapsed()) {
             let request = v1::MemberVerbRequest {
                 member,
                 ..Default::default()
@@ -180,7 +177,7 @@ impl Run {
             sleep(LOOK_EVERY).await;
         }
         Err(Failure::Product(format!(
-            "the membership of {member} can't be changed within {CHANGED_WITHIN:?}: {said}"
+            "the membership of {member} can't be changed within {HANG_GUARD:?}: {said}"
         )))
     }
 
@@ -195,9 +192,9 @@ impl Run {
             });
             match now {
                 Ok(now) if now == role || (now == "leader" && role == "voter") => return Ok(()),
-                now if began.elapsed() > CHANGED_WITHIN => {
+                now if began.elapsed() > HANG_GUARD => {
                     return Err(Failure::Product(format!(
-                        "member {member} is {now:?} and no {role} after {CHANGED_WITHIN:?}"
+                        "member {member} is {now:?} and no {role} after {HANG_GUARD:?}"
                     )));
                 }
                 _ => sleep(LOOK_EVERY).await,

@@ -134,7 +134,11 @@ impl Run {
     /// # Errors
     /// After a disaster that nothing came of: there is no cluster to go on with.
     pub(super) async fn inject(&mut self, planned: &Planned) -> Result<(), Failure> {
-        self.hold(Duration::from_millis(planned.after_ms)).await;
+        if self.settings.writes_per_step.is_none() {
+            self.hold(Duration::from_millis(planned.after_ms)).await;
+            self.archive_deleted_stacks().await;
+        }
+        self.await_progress().await;
         if self.stop.is_told() {
             return Ok(());
         }
@@ -142,6 +146,7 @@ impl Run {
         let word = planned.kind.word();
         self.say(word);
         let hold = Duration::from_millis(planned.hold_ms);
+        self.grant_load();
         let seen = planned.kind.act(self, hold).await;
         if let Err(failure) = &seen
             && disasters::kinds().contains(&planned.kind)

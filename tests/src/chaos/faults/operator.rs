@@ -7,16 +7,10 @@ use anneal_client::v1;
 use tokio::time::sleep;
 
 use super::{
-    super::run::{LOOK_EVERY, Run},
+    super::run::{HANG_GUARD, LOOK_EVERY, Run},
     Failure, Kind, Need, Seen,
 };
 use crate::Answer;
-
-/// A command is given up after this, which is longer than anything that it waits for.
-const DONE_WITHIN: Duration = Duration::from_secs(90);
-
-/// An engine that is back in service gets something to do within this: the load declares something all the time.
-const BUSY_WITHIN: Duration = Duration::from_secs(60);
 
 /// The word by which a run of one member finds what makes three of it.
 pub(in crate::chaos) const GROW_AND_SHRINK: &str = "grow_and_shrink";
@@ -50,7 +44,7 @@ impl Run {
             if code == 0 {
                 return Ok(out);
             }
-            if began.elapsed() > DONE_WITHIN {
+            if began.elapsed() > HANG_GUARD {
                 let words = words.join(" ");
                 return Err(Failure::Product(format!(
                     "`anneal {words}` ended with {code}, again and again: {out}{err}"
@@ -76,7 +70,8 @@ impl Run {
         let old = self.known(chosen).await?.id;
         self.kill_now(chosen)?;
         self.cluster.start_anew(chosen);
-        let within = format!("{}s", DONE_WITHIN.as_secs());
+        self.grant_load();
+        let within = format!("{}s", HANG_GUARD.as_secs());
         let id = old.to_string();
         let mut replace = vec!["cluster", "replace", &id, "--within", &within];
         let new;
@@ -109,7 +104,7 @@ impl Run {
             if let Some(new) = members.iter().find(is_new) {
                 return Ok(new.id);
             }
-            if began.elapsed() > DONE_WITHIN {
+            if began.elapsed() > HANG_GUARD {
                 let why = format!("nobody has joined at {address}: {members:?}");
                 return Err(Failure::Product(why));
             }
@@ -125,6 +120,7 @@ impl Run {
             .await?;
         let began = Instant::now();
         while began.elapsed() < hold && !self.stop.is_told() {
+            self.grant_load();
             if let Some(engine) = self.engine_of(member).await
                 && engine.in_flight > 0
             {
@@ -140,10 +136,11 @@ impl Run {
             .await
             .is_none_or(|one| one.in_flight == 0)
         {
+            self.grant_load();
             if self.stop.is_told() {
                 return Ok(format!("member {member} rested"));
             }
-            if began.elapsed() > BUSY_WITHIN {
+            if began.elapsed() > HANG_GUARD {
                 let why = format!("member {member} is back in service, and gets nothing to do");
                 return Err(Failure::Product(why));
             }

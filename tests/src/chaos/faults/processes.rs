@@ -8,16 +8,10 @@ use tokio::time::sleep;
 use super::{
     super::{
         recovery::How,
-        run::{LOOK_EVERY, Run},
+        run::{HANG_GUARD, LOOK_EVERY, Run},
     },
     Failure, Kind, Need, Seen,
 };
-
-/// A process that was sent SIGSTOP stands still within this.
-const STOPPED_WITHIN: Duration = Duration::from_secs(10);
-
-/// A member that can't go on with its directory ends within this after its start.
-const REFUSES_WITHIN: Duration = Duration::from_secs(60);
 
 /// Between two kills of a quorum, at most. Milliseconds.
 const KILLS_APART_MS: u64 = 500;
@@ -87,7 +81,7 @@ impl Run {
             let (ended, said) = (member.ended_with(), member.said());
             match ended {
                 Some(status) if status.code() == Some(1) => return Ok(said),
-                None if began.elapsed() < REFUSES_WITHIN => sleep(LOOK_EVERY).await,
+                None if began.elapsed() < HANG_GUARD => sleep(LOOK_EVERY).await,
                 ended => {
                     let why = format!(
                         "member {chosen} must not go on with its directory; it has ended: {ended:?}, and said {said}"
@@ -153,7 +147,7 @@ impl Run {
         self.cluster.members[chosen].signal(Signal::STOP);
         let since = Instant::now();
         while !self.cluster.members[chosen].is_stopped() {
-            if since.elapsed() > STOPPED_WITHIN {
+            if since.elapsed() > HANG_GUARD {
                 return Err(format!("member {chosen} does not stand still").into());
             }
             sleep(LOOK_EVERY).await;

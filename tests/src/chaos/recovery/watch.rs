@@ -10,8 +10,12 @@ use tokio::time::sleep;
 
 use super::{Held, Loss, Sight, Standing, Why};
 
-/// Between two looks.
+/// Shortest interval between two polls.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
+
+/// The interval grows to this fraction of the time since the loss, which bounds both the relative
+/// error of the measurement and the CPU time spent on resources that wait for long.
+const POLL_FRACTION: u32 = 10;
 
 /// What is not acted on again within this has not been forgotten for a moment only.
 const WATCHED_FOR: Duration = Duration::from_secs(30);
@@ -83,7 +87,7 @@ pub(crate) async fn watch(survivor: Survivor, mut loss: Loss, since: Instant) ->
                 held.see(after_ms, rows.get(&key), loss.member);
             }
         }
-        sleep(LOOK_EVERY).await;
+        sleep(LOOK_EVERY.max(since.elapsed() / POLL_FRACTION)).await;
     }
     for held in &mut loss.held {
         held.to_the_end = true;

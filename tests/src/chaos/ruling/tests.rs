@@ -5,8 +5,11 @@ use crate::{
     chaos::{
         Anew,
         content::{Content, Dialect, Item},
+        settle::NEVER_APPLIED,
     },
-    judge::{Event, Heard, LocalRead, Recording, Sample, Scope, Seen, Start},
+    judge::{
+        Archive, ArchivedStack, Event, Heard, LocalRead, Recording, Sample, Scope, Seen, Start,
+    },
 };
 
 fn content(value: u64) -> Content {
@@ -198,4 +201,88 @@ fn a_backup_has_all_that_was_acknowledged_before_it_was_asked_for() {
     assert_eq!(rule(&evidence).guilty, []);
     evidence.ended[0].1.whole_until_ns = 25;
     assert_eq!(rule(&evidence).guilty[0].0, "acknowledged, and lost");
+}
+
+fn set_outcome(operation: &mut Recorded, new: Outcome) {
+    let Did::Changed { outcome, .. } = &mut operation.did else {
+        panic!("{operation:?} is not a write");
+    };
+    *outcome = new;
+}
+
+fn archive(started_ns: u64, index: u64, revision: u64) -> Option<Archive> {
+    let stack = ArchivedStack {
+        id: 7,
+        name: "s".to_owned(),
+        revision,
+        is_deleted: false,
+    };
+    Some(Archive {
+        started_ns,
+        index,
+        stacks: vec![stack],
+    })
+}
+
+#[test]
+fn one_undecided_history_fails_the_run() {
+    let ruling = Ruling {
+        linear: 99,
+        undecided: vec!["s".to_owned()],
+        ..rule(&innocent())
+    };
+    assert_eq!(ruling.exit_code(), 2);
+}
+
+#[test]
+fn visible_write_that_was_settled_as_never_applied_is_found() {
+    let mut evidence = innocent();
+    let never = Outcome::Refused(NEVER_APPLIED.to_owned());
+    set_outcome(&mut evidence.operations[2], never);
+    assert_eq!(guilty(&evidence), ["not linearizable"]);
+}
+
+#[test]
+fn archived_revision_without_an_event_is_found_even_if_no_watcher_was_connected() {
+    let mut evidence = innocent();
+    evidence.archive = archive(50, 9, 2);
+    assert_eq!(guilty(&evidence), [""; 0]);
+    evidence.watches[0].heard.pop();
+    let expected = ["incomplete history", "acknowledged, and no event"];
+    assert_eq!(guilty(&evidence), expected);
+}
+
+#[test]
+fn repeated_request_needs_an_event_only_if_every_possible_index_was_watched() {
+    let mut evidence = innocent();
+    evidence.operations[2] = changed(20, Asked::Up(content(2)), 2, 15);
+    evidence.watches[0].heard = vec![Heard::Progress(6), revised(7, 1), Heard::Progress(8)];
+    let watching_from = |index| Recording {
+        heard: vec![Heard::Progress(index), Heard::Progress(15)],
+        ..innocent().watches.remove(0)
+    };
+    evidence.watches.push(watching_from(9));
+    assert_eq!(guilty(&evidence), [""; 0], "index 9 was not watched");
+    evidence.watches.push(watching_from(8));
+    assert_eq!(guilty(&evidence), ["acknowledged, and no event"]);
+}
+
+#[test]
+fn local_read_without_an_event_is_excused_only_by_an_unsettled_write_after_the_archive() {
+    let verdicts = |outcome: &Outcome, archived_ns, revision| {
+        let mut evidence = innocent();
+        evidence.operations.pop();
+        set_outcome(&mut evidence.operations[2], outcome.clone());
+        evidence.watches[0].heard.pop();
+        evidence.archive = archive(archived_ns, 7, 1);
+        evidence.local[0].seen = seen(revision);
+        guilty(&evidence)
+    };
+    let unknown = Outcome::Unknown("the cluster is gone".to_owned());
+    let never = Outcome::Refused(NEVER_APPLIED.to_owned());
+    let found = ["local read of the uncommitted"];
+    assert_eq!(verdicts(&unknown, 15, 2), [""; 0]);
+    assert_eq!(verdicts(&unknown, 15, 3), found, "one write, two revisions");
+    assert_eq!(verdicts(&unknown, 50, 2), found, "read before the archive");
+    assert_eq!(verdicts(&never, 15, 2), found);
 }

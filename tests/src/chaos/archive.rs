@@ -1,0 +1,152 @@
+//! Records the complete event history of an era.
+//!
+//! Watches alone cannot: a namespace watch does not replay the events of a deleted stack, so events
+//! are lost whenever a stack is deleted while every watcher is disconnected. The cluster still lists
+//! those events by stack id, for the last 1,000 deleted stacks.
+
+use std::{collections::BTreeMap, error::Error, time::Instant};
+
+use anneal_client::v1::{self, events_client::EventsClient};
+use tokio::time::{sleep, timeout};
+use tonic::transport::Channel;
+
+use super::{
+    record::now_ns,
+    run::{CALL_WITHIN, HANG_GUARD, LOOK_EVERY, Run},
+    watch::listed,
+};
+use crate::judge::{Archive, ArchivedStack, Recording};
+
+/// The namespace of the stacks whose histories are judged.
+const NAMESPACE: &str = "default";
+
+type Fallible<T> = Result<T, Box<dyn Error + Send + Sync>>;
+
+/// The event listings of the current era.
+#[derive(Debug, Default)]
+pub(super) struct Archiver {
+    /// The log index at which the era's load began. Stacks with smaller ids belong to earlier eras.
+    first_index: u64,
+    /// The latest listing of each stack, by stack id.
+    listings: BTreeMap<u64, (ArchivedStack, Recording)>,
+}
+
+impl Archiver {
+    pub(super) fn starting_at(first_index: u64) -> Self {
+        Self {
+            first_index,
+            ..Self::default()
+        }
+    }
+
+    /// Listings of deleted stacks are final, so each is read once.
+    fn needs(&self, id: u64) -> bool {
+        let known = self.listings.get(&id);
+        id > self.first_index && known.is_none_or(|(stack, _)| !stack.is_deleted)
+    }
+}
+
+impl Run {
+    /// Returns an index that covers every request acknowledged so far.
+    pub(super) async fn committed_index(&self) -> Result<u64, String> {
+        let status = self.client.cluster_status(false).await;
+        let status =
+            status.map_err(|error| format!("cannot read the cluster's status: {error}"))?;
+        Ok(status.applied_index)
+    }
+
+    /// Saves the events of deleted stacks before a long run exceeds the cluster's retention limit.
+    pub(super) async fn archive_deleted_stacks(&mut self) {
+        if self.settings.released.is_none() {
+            // A failure is harmless: the next call lists the same stacks again.
+            let _ = self.list_stack_events(true).await;
+        }
+    }
+
+    /// Completes the history up to now and adds the listings to the evidence. Does nothing in a run
+    /// with the released build, which drops the events of deleted stacks.
+    pub(super) async fn archive_history(&mut self) {
+        if self.settings.released.is_some() {
+            return;
+        }
+        let began = Instant::now();
+        loop {
+            match self.try_archive_history().await {
+                Ok(()) => return,
+                Err(error) if began.elapsed() > HANG_GUARD => {
+                    return self.guilty(&format!("cannot list the event history: {error}"));
+                }
+                Err(_) => sleep(LOOK_EVERY).await,
+            }
+        }
+    }
+
+    async fn try_archive_history(&mut self) -> Fallible<()> {
+        let started_ns = now_ns();
+        let index = self.committed_index().await?;
+        // In this order, a stack that is deleted meanwhile is in at least one of the two lists.
+        self.list_stack_events(false).await?;
+        self.list_stack_events(true).await?;
+        let listings = std::mem::take(&mut self.archiver.listings).into_values();
+        let (stacks, recordings): (_, Vec<_>) = listings.unzip();
+        self.evidence.watches.extend(recordings);
+        self.evidence.archive = Some(Archive {
+            started_ns,
+            index,
+            stacks,
+        });
+        Ok(())
+    }
+
+    async fn list_stack_events(&mut self, deleted: bool) -> Fallible<()> {
+        let request = v1::ListStacksRequest {
+            namespace: NAMESPACE.to_owned(),
+            deleted,
+            ..Default::default()
+        };
+        let mut stacks = self.client.find_stacks(request).all().await?;
+        stacks.retain(|stack| self.archiver.needs(stack.id));
+        if stacks.is_empty() {
+            return Ok(());
+        }
+        // The client library lists events by name only, which does not find deleted stacks.
+        let leader = self.leader().await.map_err(|why| why.to_string())?;
+        let address = self.cluster.members[leader].address();
+        let entrance = self.cluster.entrance().at(address);
+        let mut client = EventsClient::new(timeout(CALL_WITHIN, entrance.connect()).await??);
+        for stack in stacks {
+            let events = timeout(CALL_WITHIN, events_of(&mut client, stack.id)).await??;
+            let recording = listed("archive", &stack.name, &events);
+            let archived = ArchivedStack {
+                id: stack.id,
+                name: stack.name,
+                revision: stack.revision,
+                is_deleted: deleted,
+            };
+            self.archiver
+                .listings
+                .insert(archived.id, (archived, recording));
+        }
+        Ok(())
+    }
+}
+
+async fn events_of(client: &mut EventsClient<Channel>, id: u64) -> Fallible<Vec<v1::Event>> {
+    let mut request = v1::ListEventsRequest {
+        stack: Some(v1::StackRef {
+            namespace: NAMESPACE.to_owned(),
+            id,
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    let mut events = Vec::new();
+    loop {
+        let page = client.list(request.clone()).await?.into_inner();
+        events.extend(page.events);
+        if page.next_page_token.is_empty() {
+            return Ok(events);
+        }
+        request.page_token = page.next_page_token;
+    }
+}

@@ -1,0 +1,86 @@
+//! Drives the load from the run's side: grants operations and waits for their results.
+
+use std::time::{Duration, Instant};
+
+use tokio::time::sleep;
+
+use super::{
+    finish::lock,
+    history::Outcome,
+    record::open,
+    run::{HANG_GUARD, LOOK_EVERY, Run},
+};
+use crate::cloud::{Fault, Happened};
+
+/// Reads that each reader is granted per write of each writer: about the ratio of their pauses.
+const READS_PER_WRITE: u32 = 5;
+
+/// Interval for polls that are expensive for the harness or the cluster.
+pub(super) const SLOW_POLL: Duration = Duration::from_millis(400);
+
+impl Run {
+    /// Grants every client its operations for one step of a fault.
+    pub(super) fn grant_load(&self) {
+        let Some(writes) = self.settings.writes_per_step else {
+            return;
+        };
+        if let Some((pacer, _)) = &self.load {
+            pacer.grant(writes);
+        }
+        if let Some(witnesses) = &self.witnesses {
+            witnesses.pacer.grant(writes * READS_PER_WRITE);
+        }
+    }
+
+    /// Keeps the load running until one more write per stack is acknowledged, and until local reads
+    /// and status samples have been recorded.
+    pub(super) async fn await_progress(&mut self) {
+        let target = self.acknowledged() + self.settings.stacks;
+        let began = Instant::now();
+        while !self.stop.is_told() && (self.acknowledged() < target || !self.has_observations()) {
+            if began.elapsed() > HANG_GUARD {
+                return self.guilty(&format!("the load made no progress in {HANG_GUARD:?}"));
+            }
+            self.grant_load();
+            sleep(LOOK_EVERY).await;
+        }
+    }
+
+    /// Keeps the load running until the cloud has injected every kind of call fault. The report lists
+    /// any kind that is still missing after [`HANG_GUARD`].
+    pub(super) async fn await_call_faults(&self) -> Result<(), String> {
+        let began = Instant::now();
+        while !self.stop.is_told() && began.elapsed() < HANG_GUARD {
+            let journal = self.cloud.journal()?;
+            let occurred = |kind: &Fault| {
+                journal.iter().any(
+                    |record| matches!(record.what, Happened::In { fault, .. } if fault == Some(*kind)),
+                )
+            };
+            if Fault::ALL.iter().all(occurred) {
+                break;
+            }
+            self.grant_load();
+            sleep(SLOW_POLL).await;
+        }
+        Ok(())
+    }
+
+    fn acknowledged(&self) -> usize {
+        let per_stack = self.stories.iter().map(|story| {
+            let story = lock(story);
+            let outcomes = story.done.iter().map(|done| &done.outcome);
+            outcomes
+                .filter(|it| matches!(it, Outcome::Ok { .. }))
+                .count()
+        });
+        per_stack.sum()
+    }
+
+    fn has_observations(&self) -> bool {
+        self.witnesses.as_ref().is_none_or(|witnesses| {
+            let records = open(&witnesses.records);
+            !records.local.is_empty() && !records.samples.is_empty()
+        })
+    }
+}
