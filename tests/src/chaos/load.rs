@@ -27,8 +27,9 @@ pub(super) const HASTY: Duration = Duration::from_millis(800);
 /// An unknown outcome is asked for again this often, where it is.
 const ASK_AGAIN: u32 = 3;
 
-/// How often the world is looked at in the background, so that what was changed by hand is healed. Milliseconds.
-pub(super) const OBSERVE_MS: u64 = 4_000;
+/// Interval of background drift detection, in milliseconds. Its cost grows with a run's duration, so a
+/// much shorter interval overloads a slow machine further.
+pub(super) const OBSERVE_MS: u64 = 10_000;
 
 /// Between two operations on one stack. Milliseconds.
 const PAUSE_MS: (u64, u64) = (200, 1_800);

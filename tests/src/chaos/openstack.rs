@@ -30,6 +30,10 @@ const NETWORKS: u64 = 3;
 /// Between two operations on one stack. Milliseconds.
 const PAUSE_MS: (u64, u64) = (300, 2_500);
 
+/// Under bounded load, these clients use one grant in this many: a change of an OpenStack stack
+/// costs several times the CPU time of other writes.
+const GRANTS_PER_WRITE: u32 = 3;
+
 /// What servers are made of.
 #[derive(Clone, Debug)]
 pub struct Servers {
@@ -133,7 +137,11 @@ async fn change(
     mut quota: Quota,
 ) {
     let name = StackName::within(NAMESPACE, &stack);
+    let mut grants = 0_u32..;
     while quota.acquire(pause(&mut chance, PAUSE_MS)).await {
+        if quota.is_bounded() && !grants.next().is_some_and(|n| n % GRANTS_PER_WRITE == 0) {
+            continue;
+        }
         // Whether it was acknowledged is asked of the other stacks.
         if chance.per_mille(100) {
             let request = RequestId::fresh();

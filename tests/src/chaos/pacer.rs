@@ -88,6 +88,10 @@ pub(super) struct Quota {
 }
 
 impl Quota {
+    pub(super) fn is_bounded(&self) -> bool {
+        self.is_bounded
+    }
+
     /// Waits for permission to run one operation, and then for `pause`, which spreads the clients'
     /// operations over the step. Returns `false` when the client must stop.
     pub(super) async fn acquire(&mut self, pause: Duration) -> bool {

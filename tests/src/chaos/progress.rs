@@ -18,6 +18,10 @@ const READS_PER_WRITE: u32 = 5;
 /// Interval for polls that are expensive for the harness or the cluster.
 pub(super) const SLOW_POLL: Duration = Duration::from_millis(400);
 
+/// Shortest time between two grants while the run waits for progress. The interval then grows, so
+/// that an overloaded cluster gets less load instead of more.
+const FIRST_REGRANT: Duration = Duration::from_millis(400);
+
 impl Run {
     /// Grants every client its operations for one step of a fault.
     pub(super) fn grant_load(&self) {
@@ -37,11 +41,17 @@ impl Run {
     pub(super) async fn await_progress(&mut self) {
         let target = self.acknowledged() + self.settings.stacks;
         let began = Instant::now();
+        let mut granted_at = None;
         while !self.stop.is_told() && (self.acknowledged() < target || !self.has_observations()) {
             if began.elapsed() > HANG_GUARD {
                 return self.guilty(&format!("the load made no progress in {HANG_GUARD:?}"));
             }
-            self.grant_load();
+            if granted_at
+                .is_none_or(|at: Instant| at.elapsed() > began.elapsed() / 4 + FIRST_REGRANT)
+            {
+                self.grant_load();
+                granted_at = Some(Instant::now());
+            }
             sleep(LOOK_EVERY).await;
         }
     }

@@ -215,7 +215,7 @@ const BEHIND_ENTRIES: u64 = 50;
 pub(super) const CALL_WITHIN: Duration = Duration::from_secs(60);
 
 /// Between two looks at a condition.
-pub(super) const LOOK_EVERY: Duration = Duration::from_millis(100);
+pub(super) const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// A run under way.
 pub(super) struct Run {

@@ -8,6 +8,11 @@ use anneal_tests::{
     provider,
 };
 use rustix::process::geteuid;
+use tokio::sync::Semaphore;
+
+/// An unoptimized cluster under load needs most of a core. With more runs than cores, leases expire
+/// continually and every run takes longer than it would in sequence.
+static CONCURRENT_RUNS: Semaphore = Semaphore::const_new(2);
 
 /// Writes per client and step of a fault.
 const WRITES_PER_STEP: u32 = 1;
@@ -19,6 +24,10 @@ async fn short_run(
     faults: &[&str],
     as_root: &[&str],
 ) {
+    let _permit = CONCURRENT_RUNS
+        .acquire()
+        .await
+        .expect("the semaphore stays open");
     let is_root = geteuid().is_root();
     let faults = [faults, if is_root { as_root } else { &[] }].concat();
     let stacks = 8;
