@@ -68,7 +68,7 @@ container: $(if $(ANNEAL),,build) ## an image of a member, by podman, buildah or
 package-test: $(if $(ANNEAL),,build) ## try package, tarball and image as a user would; FROM_GIT=yes: cargo install too
 	@package=$$($(deb)) && tarball=$$($(tarball)) && CARGO="$(CARGO)" scripts/package-test.sh "$$package" "$$tarball"
 
-test: ## run every test; CRATE=node runs one crate, ONLY=members:: the tests with that in their name
+test: ## run all tests; select a crate with CRATE=node, filter by name with ONLY=members::
 	@scripts/setup.sh chromium chromium-driver
 	$(call first-build,debug)
 	@CARGO="$(CARGO)" scripts/test.sh "$$CRATE" "$$ONLY"

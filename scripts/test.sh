@@ -20,39 +20,55 @@ export logs
 trap 'rm -rf "$logs"' EXIT
 
 # Most tests wait for other processes, so more tests than cores run at a time.
-export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((3 * $(nproc)))}
+export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(nproc)))}
+# A test binary runs many members in its own process.
+ulimit -Sn "$(ulimit -Hn)"
 
-# Usage: cargo_test PACKAGE [ARGUMENT...]. See tests/features/ for the second package.
+# Usage: cargo_test PACKAGE [ARGUMENT...]. Selecting anneal-test-features keeps the features of
+# dependencies the same as in a workspace build.
 cargo_test() {
   "$cargo" test --locked --all-features -p "$1" -p anneal-test-features "${@:2}"
 }
 
-# Runs the tests of one crate and prints their output, framed by lines that `summarize` reads.
+# Usage: run_crate CRATE PACKAGE [PART]. Prints the output of the tests, framed by lines that
+# `summarize` reads. PART is `chaos` for only the chaos runs, or `rest` for all other tests.
 run_crate() {
-  local crate=$1 package=$2 status=0
+  local crate=$1 package=$2 status=0 selection=(--tests -- "$filter")
+  case ${3:-} in
+    chaos) selection=(--test it -- chaos_runs::) ;;
+    rest) selection+=(--skip chaos_runs::) ;;
+  esac
   echo "== testing $crate"
-  cargo_test "$package" --no-fail-fast --tests -- "$filter" || status=$?
-  if [ -f "$crate/src/lib.rs" ]; then
+  cargo_test "$package" --no-fail-fast "${selection[@]}" || status=$?
+  if [ -f "$crate/src/lib.rs" ] && [ "${3:-}" != chaos ]; then
     cargo_test "$package" --no-fail-fast --doc -- "$filter" || status=$?
   fi
-  echo "== exit status $status"
+  # A killed cargo may leave an unfinished line.
+  printf '\n== exit status %d\n' "$status"
 }
 
-# Runs crates in sequence, each given as DIRECTORY=PACKAGE, and prints one line per crate.
-run_lane() {
-  local entry log started
+# Runs crates in sequence, each given as CRATE:PACKAGE[:PART], and prints one line for each.
+run_group() {
+  local entry crate package part log started
   for entry in "$@"; do
-    log=$logs/${entry#*=}.log started=$SECONDS
-    run_crate "${entry%=*}" "${entry#*=}" >"$log" 2>&1
-    printf '%-18s %s in %d s\n' "${entry%=*}" "$(summarize "$log" | tail -n 1)" $((SECONDS - started))
+    IFS=: read -r crate package part <<<"$entry"
+    log=$logs/$package$part.log started=$SECONDS
+    run_crate "$crate" "$package" "$part" >"$log" 2>&1
+    printf '%-18s %s in %d s\n' "$crate${part:+ ($part)}" "$(summarize "$log" | tail -n 1)" \
+      $((SECONDS - started))
   done
+}
+
+# Runs two groups at the same time. Each is a nice value followed by the arguments of `run_group`.
+run_in_parallel() {
+  printf '%s\n' "$@" | xargs -L 1 -P 2 bash -c 'nice -n "$0" bash -c "run_group $*"'
 }
 
 # Reads the output of `run_crate`. libtest lists the failed tests just before its result line.
 summarize() {
   awk '
     function rerun(rest) { list = list "  make test CRATE=" crate rest "\n"; explained = 1 }
-    /^== testing / { crate = $3; explained = 0 }
+    /^== testing / { crate = $3; explained = 0; unfinished++ }
     /^failures:$/ { count = 0; listing = 1; next }
     listing && /^    [^ ]/ { names[++count] = substr($0, 5); next }
     listing && !/^$/ { listing = 0; if (!/^test result: /) count = 0 }
@@ -62,14 +78,18 @@ summarize() {
       if (!count) { failed++; rerun("  # a test binary exited before its tests finished") }
       count = 0
     }
-    /^== exit status / && $4 != 0 && !explained { failed++; rerun("  # cargo failed") }
+    /^== exit status / {
+      unfinished--
+      if ($4 != 0 && !explained) { failed++; rerun("  # cargo failed") }
+    }
     END {
+      failed += unfinished
       if (list) printf "\nTo rerun the failed tests:\n\n%s\n", list
       printf "%d passed, %d failed\n", passed, failed
     }
   ' "$@"
 }
-export -f cargo_test run_crate run_lane summarize
+export -f cargo_test run_crate run_group summarize
 
 declare -A packages
 members=$("$cargo" tree --locked --workspace --depth 0 --prefix none) || exit
@@ -88,19 +108,20 @@ if [ -n "$selected" ]; then
   run_crate "$selected" "${packages[$selected]}" 2>&1 | tee "$logs/all.log"
 else
   "$cargo" test --locked --all-features --workspace --tests --no-run || exit
-  # Three lanes run side by side. The end-to-end tests take longest and get their own. The pure
-  # crates only compute, so they run at low priority and use the time that the others spend waiting.
-  end_to_end= pure= others=
+  chaos= cpu_bound= end_to_end= others=
   for crate in "${crates[@]}"; do
+    entry=" $crate:${packages[$crate]}"
     case $crate in
-      tests) end_to_end+=" $crate=${packages[$crate]}" ;;
-      statemachine | template) pure+=" $crate=${packages[$crate]}" ;;
-      *) others+=" $crate=${packages[$crate]}" ;;
+      tests) [ -n "$filter" ] && end_to_end=$entry || chaos=$entry:chaos end_to_end=$entry:rest ;;
+      statemachine | template) cpu_bound+=$entry ;;
+      *) others+=$entry ;;
     esac
   done
   echo "Running the tests. Each crate is reported when it finishes."
-  printf '%s\n' "0$end_to_end" "19$pure" "0$others" |
-    xargs -L 1 -P 3 bash -c 'nice -n "$0" bash -c "run_lane $*"' || exit
+  # The chaos clusters use CPU for as long as they run, so slowing them down only adds work. They
+  # share the machine with nothing but CPU-bound tests at low priority.
+  run_in_parallel "0$chaos" "19$cpu_bound" || exit
+  run_in_parallel "0$end_to_end" "0$others" || exit
   for log in "$logs"/*.log; do
     [ "$(tail -n 1 "$log")" = "== exit status 0" ] || cat "$log"
   done

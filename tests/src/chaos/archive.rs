@@ -39,8 +39,8 @@ impl Archiver {
         }
     }
 
-    /// Listings of deleted stacks are final, so each is read once.
-    fn needs(&self, id: u64) -> bool {
+    /// Returns whether the stack's events must be fetched. A deleted stack is fetched only once.
+    fn needs_listing(&self, id: u64) -> bool {
         let known = self.listings.get(&id);
         id > self.first_index && known.is_none_or(|(stack, _)| !stack.is_deleted)
     }
@@ -63,7 +63,7 @@ impl Run {
         }
     }
 
-    /// Completes the history up to now and adds the listings to the evidence. Does nothing in a run
+    /// Adds all events up to the current index to the evidence. Does nothing in a run
     /// with the released build, which drops the events of deleted stacks.
     pub(super) async fn archive_history(&mut self) {
         if self.settings.released.is_some() {
@@ -105,7 +105,7 @@ impl Run {
             ..Default::default()
         };
         let mut stacks = self.client.find_stacks(request).all().await?;
-        stacks.retain(|stack| self.archiver.needs(stack.id));
+        stacks.retain(|stack| self.archiver.needs_listing(stack.id));
         if stacks.is_empty() {
             return Ok(());
         }

@@ -200,7 +200,7 @@ impl Run {
         };
         let mut sources = vec![("listing".to_owned(), self.client.clone(), Read::default())];
         for n in 0..self.cluster.members.len() {
-            if let Ok(client) = self.patient_client_of(n) {
+            if let Ok(client) = self.client_with_long_timeout(n) {
                 sources.push((format!("listing-of-{n}"), client, local));
             }
         }

@@ -39,7 +39,8 @@ pub struct Evidence {
     pub samples: Vec<Sample>,
     /// What was heard of events; listings at the end too.
     pub watches: Vec<Recording>,
-    /// How far `watches` is complete. `None` in runs with the released build.
+    /// The log index and stacks for which `watches` has every event.
+    /// `None` in runs with the released build.
     pub archive: Option<Archive>,
     /// When members may have been started again.
     pub restarts: Vec<Restart>,

@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     sync::{Mutex, MutexGuard, PoisonError},
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use anneal_client::{Client, Ended, Error, Goal, Read, RequestId, ResourceName, StackName, v1};
@@ -14,13 +14,19 @@ use super::{
     faults::Planned,
     load::{Story, submit_once},
     openstack::NAMESPACE,
-    progress::SLOW_POLL,
+    progress::SLOW_POLL_INTERVAL,
     report::Report,
     run::{HANG_GUARD, Run},
 };
 use crate::cloud::Record;
 
-/// A read that fails in this many drift checks in a row did not merely time out.
+/// Time to create or delete a small stack when no faults are injected.
+const NEW_STACK_LIMIT: Duration = Duration::from_secs(60);
+
+/// Time for the replicas of an idle cluster to agree.
+const CATCH_UP_LIMIT: Duration = Duration::from_secs(30);
+
+/// Maximum attempts of a drift check whose reads time out.
 const CHECK_ATTEMPTS: u32 = 3;
 
 /// What becomes of resources that wait for a person.
@@ -78,13 +84,19 @@ impl Run {
         self.converge(holds).await
     }
 
-    /// Checks a stack for drift. Repeats the check if reads failed and nothing drifted: on an
-    /// overloaded machine, a read can exceed the request timeout of its resource.
+    /// Checks a stack for drift. With bounded load, the check is repeated if its only findings are
+    /// timeouts: on an overloaded machine, a read can exceed the request timeout of its resource.
     pub(super) async fn check(&self, stack: &StackName) -> Result<v1::CheckReply, Error> {
         let mut attempts = 1;
         loop {
             let reply = self.client.check(&RequestId::fresh(), stack).await?;
-            if reply.failures.is_empty() || !reply.drifts.is_empty() || attempts == CHECK_ATTEMPTS {
+            let timed_out = |failure: &v1::CheckFailure| failure.message.contains("timed out");
+            let retry = self.settings.writes_per_step.is_some()
+                && attempts < CHECK_ATTEMPTS
+                && reply.drifts.is_empty()
+                && !reply.failures.is_empty()
+                && reply.failures.iter().all(timed_out);
+            if !retry {
                 return Ok(reply);
             }
             attempts += 1;
@@ -125,7 +137,7 @@ impl Run {
                 let listed = self.client.list_stacks(None, false).all().await;
                 return listed.unwrap_or_default();
             }
-            sleep(SLOW_POLL).await;
+            sleep(SLOW_POLL_INTERVAL).await;
         }
     }
 
@@ -176,17 +188,18 @@ impl Run {
     async fn serve_anew(&mut self) {
         let content = draw_content(&mut self.chance, self.outside.has_provider);
         let name = StackName::new("after");
+        let limit = self.settings.time_limit(NEW_STACK_LIMIT);
         let served = async {
             let reply = submit_once(&self.client, &name.name, &content, &self.outside).await?;
             let goal = Goal::Converged {
                 revision: reply.revision,
             };
             let mut follow = self.client.follow(&name, goal, reply.index);
-            let made = follow.to_end(Some(HANG_GUARD)).await?;
+            let made = follow.to_end(Some(limit)).await?;
             let request = RequestId::fresh();
             let reply = self.client.delete_stack(&request, &name, None).await?;
             let mut follow = self.client.follow(&name, Goal::Deleted, reply.index);
-            let gone = follow.to_end(Some(HANG_GUARD)).await?;
+            let gone = follow.to_end(Some(limit)).await?;
             Ok::<_, Error>((made, gone))
         };
         match served.await {
@@ -197,6 +210,7 @@ impl Run {
 
     /// Every member's replica, read locally, says the same.
     pub(super) async fn members_agree(&mut self) {
+        let limit = self.settings.time_limit(CATCH_UP_LIMIT);
         let began = Instant::now();
         loop {
             let seen = self.local_views().await;
@@ -205,18 +219,18 @@ impl Run {
                 Ok(views) => difference(&views),
                 Err(why) => why,
             };
-            if began.elapsed() > HANG_GUARD {
+            if began.elapsed() > limit {
                 self.guilty(&format!("members do not say the same: {why}"));
                 return;
             }
-            sleep(SLOW_POLL).await;
+            sleep(SLOW_POLL_INTERVAL).await;
         }
     }
 
     async fn local_views(&self) -> Result<Vec<BTreeMap<String, String>>, String> {
         let mut views = Vec::new();
         for n in 0..self.cluster.members.len() {
-            let client = self.patient_client_of(n)?;
+            let client = self.client_with_long_timeout(n)?;
             views.push(view(&client).await.map_err(|e| e.to_string())?);
         }
         Ok(views)

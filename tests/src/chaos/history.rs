@@ -106,8 +106,8 @@ pub struct Done {
     pub asked: Asked,
     /// And the outcome.
     pub outcome: Outcome,
-    /// Whether the client gave up and learned the outcome later, through the request id. The times of
-    /// the response are then those of the settlement.
+    /// Whether the client gave up and learned the outcome later, through the request id. If set,
+    /// `answered_us` and `returned_ns` record when the outcome became known.
     pub is_settled_late: bool,
 }
 

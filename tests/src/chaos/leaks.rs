@@ -1,9 +1,9 @@
-//! Finds the processes of one run among those of all tests in this process.
+//! Finds child processes leaked by one chaos run, ignoring those of concurrent tests.
 
 use std::{fs, path::Path};
 
-/// Returns the command lines of this process's children that name a path below `dir`. Members and
-/// the simulated cloud all do.
+/// Returns the command lines of this process's children that name a path below `dir`. This
+/// matches every member and the simulated cloud.
 pub(super) fn children_using(dir: &Path) -> Vec<String> {
     let own_pid = std::process::id().to_string();
     let prefix = format!("{}/", dir.display());

@@ -197,7 +197,7 @@ impl Load {
         let request = RequestId::fresh();
         let (asked_us, called_ns) = (now_us(), now_ns());
         let mut outcome = self.ask(&asked, &request, quota).await;
-        // Half of what is not known is asked for again by its id; the other half is settled later.
+        // Retry half of the requests with an unknown outcome under the same id; settle the rest later.
         let mut again = if self.chance.per_mille(500) {
             ASK_AGAIN
         } else {
@@ -263,7 +263,7 @@ impl Load {
             None,
             request,
         );
-        ask_unless_aborted(quota, self.within, sent).await
+        send_unless_aborted(quota, self.within, sent).await
     }
 }
 
@@ -273,7 +273,7 @@ pub(super) fn pause(chance: &mut Chance, (shortest, longest): (u64, u64)) -> Dur
 }
 
 /// Like [`ask`], but gives up as soon as the cluster is gone.
-pub(super) async fn ask_unless_aborted(
+pub(super) async fn send_unless_aborted(
     quota: &Quota,
     within: Duration,
     sent: impl Future<Output = Result<Outcome, Error>>,
@@ -467,7 +467,7 @@ mod tests {
     }
 
     #[test]
-    fn settled_write_that_claims_the_revision_of_another_is_found() {
+    fn settled_write_that_claims_the_revision_of_another_is_reported() {
         let (mut story, _) = story(2);
         story.settle(1, applied(2));
         assert_eq!(story.broken.len(), 1);

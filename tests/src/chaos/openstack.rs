@@ -13,7 +13,7 @@ use tokio::{task::JoinHandle, time::sleep};
 use super::{
     load::{PATIENT, pause},
     pacer::{Pacer, Quota},
-    progress::SLOW_POLL,
+    progress::SLOW_POLL_INTERVAL,
     run::{HANG_GUARD, Run},
 };
 use crate::{Chance, openstack::OpenStack};
@@ -235,7 +235,7 @@ impl Run {
                 self.guilty(&format!("not deleted after {HANG_GUARD:?}: {left}"));
                 return;
             }
-            sleep(SLOW_POLL).await;
+            sleep(SLOW_POLL_INTERVAL).await;
         }
     }
 

@@ -1,4 +1,4 @@
-//! Bounds the load by count, so that a slow machine does not record a longer history.
+//! Limits the operations per client, so that a history's length does not depend on machine speed.
 //!
 //! The run grants every client a few operations at each step of a fault. A client that has used its
 //! grant waits for the next one, however long the step takes.

@@ -12,11 +12,11 @@ use super::{
 };
 use crate::cloud::{Fault, Happened};
 
-/// Reads that each reader is granted per write of each writer: about the ratio of their pauses.
+/// Reads granted to a reader per write granted to a writer. Readers pause about a fifth as long.
 const READS_PER_WRITE: u32 = 5;
 
 /// Interval for polls that are expensive for the harness or the cluster.
-pub(super) const SLOW_POLL: Duration = Duration::from_millis(400);
+pub(super) const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(400);
 
 /// Shortest time between two grants while the run waits for progress. The interval then grows, so
 /// that an overloaded cluster gets less load instead of more.
@@ -36,8 +36,8 @@ impl Run {
         }
     }
 
-    /// Keeps the load running until one more write per stack is acknowledged, and until local reads
-    /// and status samples have been recorded.
+    /// Keeps the load running until the cluster has acknowledged as many further writes as there are
+    /// stacks, and until local reads and status samples have been recorded.
     pub(super) async fn await_progress(&mut self) {
         let target = self.acknowledged() + self.settings.stacks;
         let began = Instant::now();
@@ -71,7 +71,7 @@ impl Run {
                 break;
             }
             self.grant_load();
-            sleep(SLOW_POLL).await;
+            sleep(SLOW_POLL_INTERVAL).await;
         }
         Ok(())
     }

@@ -141,7 +141,7 @@ fn judge_era(evidence: &Evidence, journal: &[Record], ruling: &mut Ruling) {
     // Some were committed while nobody listened, and were acknowledged.
     let acknowledged = made.iter().map(|one| (one.id, one.revision));
     let mut committed: BTreeSet<_> = committed.into_keys().chain(acknowledged).collect();
-    committed.extend(lost_with_the_cluster(evidence, &committed));
+    committed.extend(revisions_lost_in_disaster(evidence, &committed));
     let early = read_too_early(&evidence.local, &made, &committed);
     ruling.all_guilty("local read of the uncommitted", early);
     ruling.all_guilty("two leaders", two_leaders(&evidence.samples));
@@ -310,9 +310,12 @@ fn made(operations: &[Recorded]) -> Vec<Made> {
     made.collect()
 }
 
-/// Revisions that members showed just before a disaster, and that unsettled writes explain. Neither a
-/// response nor an event of such a revision need have left the cluster before it was lost.
-fn lost_with_the_cluster(evidence: &Evidence, committed: &BTreeSet<(u64, u64)>) -> Vec<(u64, u64)> {
+/// Returns revisions that a local read saw just before a disaster, and that a write with an unknown
+/// outcome could have created. The cluster may have been lost before it sent a response or an event.
+fn revisions_lost_in_disaster(
+    evidence: &Evidence,
+    committed: &BTreeSet<(u64, u64)>,
+) -> Vec<(u64, u64)> {
     let archived_ns = evidence.archive.as_ref().map_or(0, |it| it.started_ns);
     let explained = |read: &LocalRead| {
         let seen = read.seen.as_ref()?;
@@ -334,7 +337,7 @@ fn lost_with_the_cluster(evidence: &Evidence, committed: &BTreeSet<(u64, u64)>) 
         .iter()
         .partition(|read| read.returned_ns < archived_ns);
     let mut lost: Vec<_> = after.into_iter().filter_map(explained).collect();
-    // A stack that already showed an unrecorded revision before the archive has no excuse.
+    // If a read saw an unrecorded revision before archiving began, the disaster cannot explain it.
     for seen in before.into_iter().filter_map(|read| read.seen.as_ref()) {
         let later = (seen.id, seen.revision)..=(seen.id, u64::MAX);
         if committed.range(later).next().is_none() {

@@ -173,6 +173,15 @@ impl Settings {
         })
     }
 
+    /// Returns the time allowed for a step that the product should finish within `limit`. Runs with
+    /// bounded load must pass on a machine of any speed, so they only guard against hangs.
+    pub(super) fn time_limit(&self, limit: Duration) -> Duration {
+        match self.writes_per_step {
+            Some(_) => HANG_GUARD,
+            None => limit,
+        }
+    }
+
     fn margin_ms(&self) -> u64 {
         self.lease_ms / 4
     }
@@ -205,8 +214,14 @@ pub(super) const KEEP_ENTRIES: u64 = 100;
 /// Beyond what is waited for on purpose, going on may take so long. Milliseconds.
 const SLACK_MS: u64 = 1_000;
 
-/// Limit for every wait on a condition. Only a hang reaches the limit, even on an overloaded machine.
+/// Limit for waits on a condition. Only a hang reaches the limit, even on an overloaded machine.
 pub(super) const HANG_GUARD: Duration = Duration::from_secs(180);
+
+/// Time for the cluster to become healthy after a fault.
+const RECOVERY_LIMIT: Duration = Duration::from_secs(60);
+
+/// Time for a member to exit after SIGTERM, including 10 s for its running actions.
+const SHUTDOWN_LIMIT: Duration = Duration::from_secs(20);
 
 /// So far behind the leader a member has caught up, while the load runs.
 const BEHIND_ENTRIES: u64 = 50;
@@ -454,12 +469,13 @@ impl Run {
     /// Waits until every member runs, votes and has caught up with the leader; a cluster that does not come back is
     /// guilty.
     pub(super) async fn whole(&mut self) {
+        let limit = self.settings.time_limit(RECOVERY_LIMIT);
         let began = Instant::now();
         loop {
             let seen = self.not_whole().await;
             let Some(seen) = seen else { return };
-            if began.elapsed() > HANG_GUARD {
-                self.guilty(&format!("not whole {HANG_GUARD:?} after a fault: {seen}"));
+            if began.elapsed() > limit {
+                self.guilty(&format!("not whole {limit:?} after a fault: {seen}"));
                 return;
             }
             sleep(LOOK_EVERY).await;
@@ -524,8 +540,9 @@ impl Run {
 
     /// How a member ended; `None`: not in time.
     pub(super) async fn ends(&mut self, member: usize) -> Option<ExitStatus> {
+        let limit = self.settings.time_limit(SHUTDOWN_LIMIT);
         let began = Instant::now();
-        while began.elapsed() < HANG_GUARD {
+        while began.elapsed() < limit {
             if let Some(status) = self.cluster.members[member].ended_with() {
                 return Some(status);
             }

@@ -1,7 +1,9 @@
 //! Settles requests whose outcome is unknown, by their request ids.
 //!
-//! Repeating the request is not enough. A refusal that the leader computes before the log, and
-//! `base_moved`, are not stored under the request id, so a delayed copy could still be applied later.
+//! Retrying is not enough. Two kinds of rejection are not stored under the request id: `base_moved`,
+//! and those that the leader returns without appending to the log. After either, a delayed copy of
+//! the request could still be applied.
+//!
 //! Instead the client sends a *fence* under the same id: a pause of a stack that never exists. The
 //! state machine stores one response per id. If the request was applied, the fence returns its
 //! response. Otherwise the fence's rejection is stored, and no copy of the request can be applied.
@@ -70,9 +72,9 @@ fn is_stored_rejection(error: &Error) -> bool {
 /// A client's requests with an unknown outcome, oldest first.
 #[derive(Debug)]
 pub(super) struct Unsettled {
-    /// Has a long deadline, even if the requests were sent with a short one.
+    /// Sends the fences. Its deadline is long, even if the original requests had a short one.
     client: Client,
-    /// Each request with the position of its record.
+    /// Pairs of an index into the operation history and a request id.
     requests: VecDeque<(usize, RequestId)>,
 }
 
@@ -87,7 +89,7 @@ impl Unsettled {
     }
 
     /// Settles the oldest request if more than `keep` are unsettled, and returns the position of its
-    /// record with the result. Returns `None` if none is due or the cluster is gone.
+    /// record with the result. Returns `None` if at most `keep` remain or the cluster is gone.
     pub(super) async fn settle_oldest(
         &mut self,
         keep: usize,

@@ -14,7 +14,7 @@ use anneal_client::{Client, Error, Read, RequestId, StackName};
 use super::{
     content::{Content, Dialect, Item, Outside, Patch},
     history::{Asked, Outcome},
-    load::{HASTY, PATIENT, again_after_unknown, ask_unless_aborted, contradicts, pause, send},
+    load::{HASTY, PATIENT, again_after_unknown, contradicts, pause, send, send_unless_aborted},
     pacer::Quota,
     record::{Did, Recorded, Shared, now_ns, open, seen},
     settle::{MAX_UNSETTLED, Unsettled},
@@ -216,9 +216,9 @@ impl Writer {
                 &request,
             )
         };
-        let mut outcome = ask_unless_aborted(quota, self.within, sent()).await;
+        let mut outcome = send_unless_aborted(quota, self.within, sent()).await;
         if matches!(outcome, Outcome::Unknown(_)) && self.chance.per_mille(500) {
-            let second = ask_unless_aborted(quota, self.within, sent()).await;
+            let second = send_unless_aborted(quota, self.within, sent()).await;
             outcome = again_after_unknown(outcome, second, &asked);
         }
         let returned = Recorded {
@@ -234,7 +234,7 @@ impl Writer {
         };
         let mut broken = None;
         if matches!(outcome, Outcome::Ok { .. }) && self.chance.per_mille(100) {
-            let second = ask_unless_aborted(quota, self.within, sent()).await;
+            let second = send_unless_aborted(quota, self.within, sent()).await;
             // What found nothing to do without the log may find something later.
             let is_rollback = matches!(asked, Asked::Rollback { .. });
             if !is_rollback && contradicts(&outcome, &second) {

@@ -7,8 +7,11 @@ use tokio::time::sleep;
 
 use super::{
     failure::Failure,
-    run::{CALL_WITHIN, HANG_GUARD, LOOK_EVERY, Run},
+    run::{CALL_WITHIN, LOOK_EVERY, Run},
 };
+
+/// Time for the cluster to elect a leader.
+const ELECTION_LIMIT: Duration = Duration::from_secs(30);
 
 /// A call to one member alone gives up after this.
 const MEMBER_DEADLINE: Duration = Duration::from_secs(2);
@@ -31,7 +34,7 @@ impl Run {
     }
 
     /// Like [`Self::client_of`], for calls that must succeed however slowly the member responds.
-    pub(super) fn patient_client_of(&self, member: usize) -> Result<Client, String> {
+    pub(super) fn client_with_long_timeout(&self, member: usize) -> Result<Client, String> {
         let address = self.cluster.members[member].address();
         self.cluster.entrance().at(address).client(CALL_WITHIN)
     }
@@ -65,6 +68,7 @@ impl Run {
 
     /// Position of the member that leads.
     pub(super) async fn leader(&self) -> Result<usize, Failure> {
+        let limit = self.settings.time_limit(ELECTION_LIMIT);
         let began = Instant::now();
         loop {
             let seen = match self.client.members(false).await {
@@ -79,9 +83,9 @@ impl Run {
                 }
                 Err(error) => error.to_string(),
             };
-            if began.elapsed() > HANG_GUARD {
+            if began.elapsed() > limit {
                 return Err(Failure::Product(format!(
-                    "nobody leads after {HANG_GUARD:?}: {seen}"
+                    "nobody leads after {limit:?}: {seen}"
                 )));
             }
             sleep(LOOK_EVERY).await;
@@ -95,6 +99,7 @@ impl Run {
 
     /// What the cluster knows of a member; waits until it knows of it.
     pub(super) async fn known(&self, position: usize) -> Result<Known, Failure> {
+        let limit = self.settings.time_limit(ELECTION_LIMIT);
         let began = Instant::now();
         let address = self.cluster.members[position].address();
         loop {
@@ -111,9 +116,9 @@ impl Run {
                 },
                 Err(error) => error.to_string(),
             };
-            if began.elapsed() > HANG_GUARD {
+            if began.elapsed() > limit {
                 return Err(Failure::Product(format!(
-                    "{address} is not known as a member after {HANG_GUARD:?}: {seen}"
+                    "{address} is not known as a member after {limit:?}: {seen}"
                 )));
             }
             sleep(LOOK_EVERY).await;
@@ -126,11 +131,12 @@ impl Run {
         known: &Known,
         with_it: &[usize],
     ) -> Result<u64, Failure> {
+        let limit = self.settings.time_limit(ELECTION_LIMIT);
         let began = Instant::now();
         let others: Vec<_> = (0..self.cluster.members.len())
             .filter(|n| *n != known.position && !with_it.contains(n))
             .collect();
-        while began.elapsed() < HANG_GUARD {
+        while began.elapsed() < limit {
             for other in &others {
                 let status = self.client_of(*other)?.cluster_status(true).await;
                 let leader = status.map_or(0, |status| status.leader);
@@ -142,7 +148,7 @@ impl Run {
         }
         let id = known.id;
         Err(Failure::Product(format!(
-            "{HANG_GUARD:?} without member {id}, and nobody leads instead"
+            "{limit:?} without member {id}, and nobody leads instead"
         )))
     }
 }

@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn each_missing_revision_or_deletion_is_found() {
+    fn each_missing_revision_or_deletion_is_reported() {
         assert_eq!(missing_history(&archive(), &recorded(&COMPLETE)), [""; 0]);
         for lost in 0..COMPLETE.len() {
             let mut events = COMPLETE.to_vec();
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn unlisted_stack_is_found_unless_created_after_the_archive() {
+    fn unlisted_stack_is_reported_unless_created_after_the_archive() {
         let findings = |index| {
             let empty = Archive {
                 index,

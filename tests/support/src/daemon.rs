@@ -108,7 +108,7 @@ impl Daemon {
         !matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// Returns whether the test sent a terminating signal, to distinguish an exit from a crash.
+    /// Returns whether the test sent a terminating signal, which distinguishes a shutdown from a crash.
     pub fn was_ended(&self) -> bool {
         self.was_ended
     }

@@ -2,6 +2,7 @@
 
 use std::{
     hash::{BuildHasher as _, RandomState},
+    io::ErrorKind,
     net::{TcpListener, UdpSocket},
     ops::Range,
     sync::Mutex,
@@ -22,11 +23,15 @@ pub fn free_port() -> u16 {
     let offset = RandomState::new().hash_one(()) as usize % ports.len();
     for port in ports.clone().cycle().skip(offset).take(ports.len()) {
         let address = ("127.0.0.1", port);
-        if let Ok(reservation) = UdpSocket::bind(address)
-            && TcpListener::bind(address).is_ok()
-        {
-            RESERVATIONS.lock().expect("not poisoned").push(reservation);
-            return port;
+        let reserved = UdpSocket::bind(address)
+            .and_then(|reservation| TcpListener::bind(address).map(|_| reservation));
+        match reserved {
+            Ok(reservation) => {
+                RESERVATIONS.lock().expect("not poisoned").push(reservation);
+                return port;
+            }
+            Err(error) if error.kind() == ErrorKind::AddrInUse => {}
+            Err(error) => panic!("cannot reserve port {port}: {error}"),
         }
     }
     panic!("no port in {ports:?} is free")

@@ -109,7 +109,7 @@ pub fn wait_for_path(path: &Path) {
     });
 }
 
-/// Starts with the condition: the chaos harness classifies startup failures by that prefix.
+/// The message must start with `condition`: the chaos harness classifies startup failures by it.
 fn timeout_message(condition: &str, timeout: Duration, last: &str) -> String {
     format!("{condition}: timed out after {timeout:?}; last observed: {last}")
 }

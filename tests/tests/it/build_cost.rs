@@ -40,8 +40,8 @@ fn dependency_features_match_the_workspace() {
     let missing: Vec<_> = workspace.difference(&selected).collect();
     assert!(
         missing.is_empty(),
-        "`make test CRATE=…` would recompile dependencies. Add the dependency that enables these \
-         to tests/features/Cargo.toml: {missing:#?}"
+        "`make test CRATE=…` would recompile these crates with other features. Add the dependency \
+         that enables the features to tests/features/Cargo.toml: {missing:#?}"
     );
 }
 
@@ -59,7 +59,7 @@ fn each_crate_has_at_most_one_integration_test_binary() {
     assert!(!shared.is_empty());
     assert!(
         extra.is_empty(),
-        "each of these files is linked as a separate binary. Make it a module of the crate's \
+        "each of these files is linked as a separate binary. Make each one a module of the crate's \
          tests/it/main.rs: {extra:#?}"
     );
 }

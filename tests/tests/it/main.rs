@@ -8,7 +8,7 @@ mod browser;
 mod build_cost;
 mod build_needs;
 mod changes;
-mod chaos;
+mod chaos_runs;
 mod failover;
 mod failpoints;
 mod fatal;

@@ -35,7 +35,8 @@ const SOURCES: [(&str, &str); 6] = [
     ("tests/src/lib.rs", ""),
     (
         "tests/tests/it.rs",
-        "#[test] fn aborts() { std::process::abort() }\n",
+        "#[test] fn aborts() { std::process::abort() }\n\
+         mod chaos_runs { #[test] fn runs_once() {} }\n",
     ),
 ];
 
@@ -48,7 +49,7 @@ To rerun the failed tests:
   make test CRATE=node ONLY=other
   make test CRATE=node  # doctest node/src/lib.rs - (line 1)
 
-2 passed, 5 failed
+3 passed, 5 failed
 ";
 
 struct Workspace(TempDir);
@@ -79,7 +80,8 @@ impl Workspace {
         fs::write(path, text).unwrap();
     }
 
-    /// Asserts the script's exit code and the end of its output: standard error for code 2.
+    /// Asserts the exit code and that stdout ends with `ending`. For usage errors (code 2), checks
+    /// stderr instead.
     #[track_caller]
     fn assert_run(&self, arguments: &[&str], code: i32, ending: &str) {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/test.sh");
@@ -119,4 +121,15 @@ fn selection_that_matches_nothing_is_an_error() {
     workspace.assert_run(&["nod"], 2, crates);
     let tests = "error: no test name contains 'typo'\n";
     workspace.assert_run(&["template", "typo"], 2, tests);
+}
+
+#[test]
+fn killed_cargo_fails_the_run() {
+    let workspace = Workspace::new();
+    let kills_cargo = r#"#[test] fn kills_cargo() {
+        let script = format!("printf unfinished; kill -9 {}", std::os::unix::process::parent_id());
+        std::process::Command::new("sh").args(["-c", &script]).status().unwrap();
+    }"#;
+    workspace.write("template/src/lib.rs", kills_cargo);
+    workspace.assert_run(&["template"], 101, " passed, 1 failed\n");
 }

@@ -1,15 +1,18 @@
 //! Certificates and encryption keys are replaced while everything runs: faults only if somebody notices.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 use tokio::time::sleep;
 
 use super::{
-    super::run::{HANG_GUARD, LOOK_EVERY, Run},
+    super::run::{LOOK_EVERY, Run},
     Failure, Kind, Need, Seen,
 };
 use crate::Credentials;
+
+/// Time for every member to load new credentials.
+const RELOAD_LIMIT: Duration = Duration::from_secs(60);
 
 pub(super) fn kinds() -> Vec<Kind> {
     vec![
@@ -34,6 +37,7 @@ impl Run {
         for member in self.cluster.members.iter_mut().step_by(2) {
             member.signal(Signal::HUP);
         }
+        let limit = self.settings.time_limit(RELOAD_LIMIT);
         let began = Instant::now();
         loop {
             let now = self.times_said(taken);
@@ -49,7 +53,7 @@ impl Run {
                     began.elapsed().as_secs_f64()
                 ));
             }
-            if began.elapsed() > HANG_GUARD {
+            if began.elapsed() > limit {
                 self.guilty(&format!("{waits} members did not say that {taken}"));
                 return Ok("not taken".to_owned());
             }

@@ -40,7 +40,10 @@ impl Run {
             self.kill_now(lost)?;
         }
         self.hold(hold).await;
-        let status = self.patient_client_of(survivor)?.cluster_status(true).await;
+        let status = self
+            .client_with_long_timeout(survivor)?
+            .cluster_status(true)
+            .await;
         let status = status.map_err(|error| Failure::Product(error.to_string()))?;
         self.kill_now(survivor)?;
         let before = self.end_era().await?;
@@ -74,7 +77,7 @@ impl Run {
         self.command(&["cluster", "backup", &file]).await?;
         let known_until_ns = now_ns();
         self.command(&["cluster", "inspect", &file]).await?;
-        // The restore must lose some acknowledged writes.
+        // Writes acknowledged from here on are not in the backup.
         self.await_progress().await;
         self.hold(hold).await;
         self.archive_before_disaster().await;
@@ -102,7 +105,8 @@ impl Run {
         ))
     }
 
-    /// Lists the history while the cluster still exists, and keeps the load running into the disaster.
+    /// Archives the event history, then grants more writes so that some are in flight when the
+    /// cluster is destroyed.
     async fn archive_before_disaster(&mut self) {
         self.archive_history().await;
         self.grant_load();

@@ -6,9 +6,12 @@ use anneal_client::{Client, Error, v1};
 use tokio::time::{sleep, timeout};
 
 use super::{
-    super::run::{HANG_GUARD, LOOK_EVERY, Run},
+    super::run::{LOOK_EVERY, Run},
     Failure, Kind, Need, Seen,
 };
+
+/// Time for a membership change, including an election.
+const MEMBERSHIP_CHANGE_LIMIT: Duration = Duration::from_secs(30);
 
 pub(super) fn kinds() -> Vec<Kind> {
     vec![
@@ -162,9 +165,10 @@ impl Run {
     where
         Asked: Future<Output = Result<(), Error>>,
     {
+        let limit = self.settings.time_limit(MEMBERSHIP_CHANGE_LIMIT);
         let began = Instant::now();
         let mut said = String::new();
-        while let Some(left) = HANG_GUARD.checked_sub(began.elapsed()) {
+        while let Some(left) = limit.checked_sub(began.elapsed()) {
             let request = v1::MemberVerbRequest {
                 member,
                 ..Default::default()
@@ -177,12 +181,13 @@ impl Run {
             sleep(LOOK_EVERY).await;
         }
         Err(Failure::Product(format!(
-            "the membership of {member} can't be changed within {HANG_GUARD:?}: {said}"
+            "the membership of {member} can't be changed within {limit:?}: {said}"
         )))
     }
 
     /// Waits until a member has that role.
     pub(super) async fn becomes(&self, member: u64, role: &str) -> Result<(), Failure> {
+        let limit = self.settings.time_limit(MEMBERSHIP_CHANGE_LIMIT);
         let began = Instant::now();
         loop {
             let listed = self.client.members(false).await;
@@ -192,9 +197,9 @@ impl Run {
             });
             match now {
                 Ok(now) if now == role || (now == "leader" && role == "voter") => return Ok(()),
-                now if began.elapsed() > HANG_GUARD => {
+                now if began.elapsed() > limit => {
                     return Err(Failure::Product(format!(
-                        "member {member} is {now:?} and no {role} after {HANG_GUARD:?}"
+                        "member {member} is {now:?} and no {role} after {limit:?}"
                     )));
                 }
                 _ => sleep(LOOK_EVERY).await,

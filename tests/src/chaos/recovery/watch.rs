@@ -13,9 +13,9 @@ use super::{Held, Loss, Sight, Standing, Why};
 /// Shortest interval between two polls.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// The interval grows to this fraction of the time since the loss, which bounds both the relative
-/// error of the measurement and the CPU time spent on resources that wait for long.
-const POLL_FRACTION: u32 = 10;
+/// The poll interval is the time since the loss divided by this value. That bounds the relative
+/// measurement error, and the CPU time spent on slow recoveries.
+const POLL_BACKOFF_DIVISOR: u32 = 10;
 
 /// What is not acted on again within this has not been forgotten for a moment only.
 const WATCHED_FOR: Duration = Duration::from_secs(30);
@@ -87,7 +87,7 @@ pub(crate) async fn watch(survivor: Survivor, mut loss: Loss, since: Instant) ->
                 held.see(after_ms, rows.get(&key), loss.member);
             }
         }
-        sleep(LOOK_EVERY.max(since.elapsed() / POLL_FRACTION)).await;
+        sleep(LOOK_EVERY.max(since.elapsed() / POLL_BACKOFF_DIVISOR)).await;
     }
     for held in &mut loss.held {
         held.to_the_end = true;

@@ -235,7 +235,7 @@ fn one_undecided_history_fails_the_run() {
 }
 
 #[test]
-fn visible_write_that_was_settled_as_never_applied_is_found() {
+fn visible_write_that_was_settled_as_never_applied_is_reported() {
     let mut evidence = innocent();
     let never = Outcome::Refused(NEVER_APPLIED.to_owned());
     set_outcome(&mut evidence.operations[2], never);
@@ -243,7 +243,7 @@ fn visible_write_that_was_settled_as_never_applied_is_found() {
 }
 
 #[test]
-fn archived_revision_without_an_event_is_found_even_if_no_watcher_was_connected() {
+fn archived_revision_without_an_event_is_reported_even_if_no_watcher_was_connected() {
     let mut evidence = innocent();
     evidence.archive = archive(50, 9, 2);
     assert_eq!(guilty(&evidence), [""; 0]);

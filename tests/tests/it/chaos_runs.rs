@@ -67,13 +67,16 @@ async fn short_run(
         );
     }
     let all = report.all_operations();
-    // The run waits for `stacks` acknowledged writes at least three times.
+    // Guaranteed on any machine: the run waits at least three times for 8 acknowledged writes.
     assert!(all.ok > 20, "hardly any load\n{report}");
     assert!(report.ruling.linear > stacks, "{report}");
     assert_eq!(
         report.leaked_processes, [""; 0],
         "processes are left behind"
     );
+    // Members are spawned from this thread. The kernel's list also includes zombies.
+    let children = std::fs::read_to_string("/proc/thread-self/children").unwrap_or_default();
+    assert_eq!(children, "", "child processes are left behind");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
