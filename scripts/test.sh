@@ -13,11 +13,9 @@ export cargo=${CARGO:-cargo} filter=${2:-}
 selected=${1:-}
 selected=${selected%/}
 target=${CARGO_TARGET_DIR:-$PWD/target}
-mkdir -p "$target"
-rm -f "$target/test.log"
-logs=$(mktemp -d) || exit
-export logs
-trap 'rm -rf "$logs"' EXIT
+export logs=$target/test-logs
+rm -rf "$target/test.log" "$logs"
+mkdir -p "$logs" || exit
 
 # Most tests wait for other processes, so more tests than cores run at a time.
 export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(nproc)))}
@@ -117,7 +115,7 @@ else
       *) others+=$entry ;;
     esac
   done
-  echo "Running the tests. Each crate is reported when it finishes."
+  echo "Running the tests. Each crate is reported when it finishes; see $logs for progress."
   # The chaos clusters use CPU for as long as they run, so slowing them down only adds work. They
   # share the machine with nothing but CPU-bound tests at low priority.
   run_in_parallel "0$chaos" "19$cpu_bound" || exit
