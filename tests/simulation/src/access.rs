@@ -91,10 +91,10 @@ fn some_token(id: Text, wall_ms: u64, dice: &mut Dice) -> Token {
         namespace: dice.percent(50).then(|| "default".into()),
     };
     Token {
-        secret: blob_digest(&dice.next().to_be_bytes()),
+        secret: blob_digest(&dice.next_u64().to_be_bytes()),
         name: "somebody".into(),
         grants: (0..dice.within(1, 2)).map(|_| grant(dice)).collect(),
-        created_ms: dice.next(),
+        created_ms: dice.next_u64(),
         expires_ms: dice.percent(80).then(|| some_end(wall_ms, dice)),
         by: dice.percent(50).then(|| "ann".into()),
         id,
@@ -105,7 +105,7 @@ fn some_certificate(name: Text, wall_ms: u64, dice: &mut Dice) -> Revoked {
     Revoked {
         fingerprint: blob_digest(name.as_bytes()),
         not_after_ms: some_end(wall_ms, dice),
-        revoked_ms: dice.next(),
+        revoked_ms: dice.next_u64(),
         by: dice.percent(50).then(|| "ann".into()),
         name,
     }

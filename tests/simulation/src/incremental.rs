@@ -16,12 +16,13 @@ use crate::reference::{Obstacle, Phase, Reference, Rows, Standing};
 /// The state machine under test.
 pub struct Machine(StateMachine);
 
-impl Machine {
-    /// An empty one.
-    pub fn new() -> Self {
+impl Default for Machine {
+    fn default() -> Self {
         Machine(StateMachine::new())
     }
+}
 
+impl Machine {
     /// One loaded from rows.
     pub fn load(rows: &Rows) -> Result<Self, Broken> {
         match StateMachine::load(rows.clone()) {

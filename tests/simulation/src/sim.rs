@@ -97,8 +97,8 @@ impl Sim {
             })
             .collect();
         Sim {
-            machine: Machine::new(),
-            twin: Some(Machine::new()),
+            machine: Machine::default(),
+            twin: Some(Machine::default()),
             rows: Rc::default(),
             log: Vec::new(),
             index: 0,
@@ -400,7 +400,7 @@ impl Sim {
 
     /// Plays the whole log into a fresh state machine: the rows must come out the same.
     pub fn replay(&self) -> Result<(), Broken> {
-        let mut machine = Machine::new();
+        let mut machine = Machine::default();
         let mut rows = Rows::new();
         for (index, command) in &self.log {
             write(&mut rows, &machine.apply(*index, command).rows);

@@ -102,7 +102,7 @@ pub fn plan(config: &Config, seed: u64) -> Vec<Step> {
             .0;
         steps.push(Step {
             kind,
-            seed: dice.next(),
+            seed: dice.next_u64(),
         });
     }
     steps

@@ -139,7 +139,7 @@ async fn change(
     let name = StackName::within(NAMESPACE, &stack);
     let mut grants = 0_u32..;
     while quota.acquire(pause(&mut chance, PAUSE_MS)).await {
-        if quota.is_bounded() && !grants.next().is_some_and(|n| n % GRANTS_PER_WRITE == 0) {
+        if quota.is_bounded() && grants.next().is_none_or(|n| n % GRANTS_PER_WRITE != 0) {
             continue;
         }
         // Whether it was acknowledged is asked of the other stacks.
