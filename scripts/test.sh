@@ -111,6 +111,7 @@ else
     entry=" $crate:${packages[$crate]}"
     case $crate in
       tests) [ -n "$filter" ] && end_to_end=$entry || chaos=$entry:chaos end_to_end=$entry:rest ;;
+      tests/*) end_to_end+=$entry ;;
       statemachine | template) cpu_bound+=$entry ;;
       *) others+=$entry ;;
     esac

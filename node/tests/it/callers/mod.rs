@@ -20,6 +20,9 @@ use tonic::{
 
 use crate::cluster::config;
 
+/// Retries of a call after a transport error.
+const MAX_RECONNECTS: usize = 3;
+
 /// Somebody who calls.
 pub(crate) struct Way {
     pub(crate) name: String,
@@ -263,7 +266,20 @@ impl Way {
     }
 
     /// Makes a call with a request in which everything that there may be is there, and empty.
+    ///
+    /// The member periodically closes the connections of untrusted callers. A call that is in flight
+    /// at that moment gets no response, and is sent again.
     pub(crate) async fn call(&self, service: &str, method: &str) -> Answer {
+        for _ in 0..MAX_RECONNECTS {
+            match self.call_once(service, method).await {
+                Answer(Err(status)) if std::error::Error::source(&status).is_some() => {}
+                answer => return answer,
+            }
+        }
+        self.call_once(service, method).await
+    }
+
+    async fn call_once(&self, service: &str, method: &str) -> Answer {
         let mut client = tonic::client::Grpc::new(self.channel.clone().unwrap());
         client.ready().await.unwrap();
         let request = tokio_stream::once(empty_request(service, method));
