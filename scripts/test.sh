@@ -118,8 +118,9 @@ else
   done
   echo "Running the tests. Each crate is reported when it finishes; see $logs for progress."
   # The chaos clusters use CPU for as long as they run, so slowing them down only adds work. They
-  # share the machine with nothing but CPU-bound tests at low priority.
-  run_in_parallel "0$chaos" "19$cpu_bound" || exit
+  # share the machine with nothing but CPU-bound tests. Those get a slightly lower priority: at the
+  # lowest, they would starve on a busy machine.
+  run_in_parallel "0$chaos" "5$cpu_bound" || exit
   run_in_parallel "0$end_to_end" "0$others" || exit
   for log in "$logs"/*.log; do
     [ "$(tail -n 1 "$log")" = "== exit status 0" ] || cat "$log"
