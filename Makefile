@@ -26,9 +26,11 @@ CHAOS_DIR = $(CARGO_TARGET_DIR)/chaos
 # Every debug build selects the same features, so that no dependency is compiled twice.
 ALL = --locked --workspace --all-features
 
-# Said where nothing was built yet: PROFILE,MINUTES
-first-build = @[ -d "$(CARGO_TARGET_DIR)/$(1)/deps" ] || \
-	echo "Everything is compiled first, which takes some $(or $(2),15) minutes on two processors, and seconds the next time."
+# Prints the cost of a cold build if nothing was built with this profile yet. Usage: PROFILE
+first-build = @[ -d "$(CARGO_TARGET_DIR)/$(1)/deps" ] || echo "Nothing is compiled yet. $(COST_$(1))"
+COST_debug = make verify and make test together take 26 minutes and at least 3.4 GB on two cores of a 2.6 GHz AMD EPYC.
+COST_demo = The demo takes 8 minutes on two cores of a 2.0 GHz Xeon.
+COST_release = A release build takes about 30 minutes on two slow cores.
 
 # The demo's first output should not be long in coming: it is built quickly, and without OpenStack's types, unless there is a
 # release build already.
@@ -96,13 +98,13 @@ fix: setup ## repair what format and clippy can repair
 	@$(CARGO) clippy --fix --allow-dirty --allow-staged --workspace --all-targets
 
 demo: ## build, converge a real stack, change it, break it, take it down
-	$(call first-build,$(DEMO),5)
+	$(call first-build,$(DEMO))
 	@$(MAKE) --no-print-directory setup
 	@$(CARGO) build --profile $(DEMO) --locked -p anneal --bin anneal $(DEMO_FEATURES)
 	@scripts/demo.sh "$(CARGO_TARGET_DIR)/$(DEMO)"
 
 demo-aws: ## the same with Terraform's provider for AWS and a stand-in for its cloud, on this machine
-	$(call first-build,$(DEMO),5)
+	$(call first-build,$(DEMO))
 	@$(MAKE) --no-print-directory setup
 	@$(CARGO) build --profile $(DEMO) --locked -p anneal --bin anneal $(DEMO_FEATURES)
 	@scripts/demo-aws.sh "$(CARGO_TARGET_DIR)/$(DEMO)" "$(CARGO_TARGET_DIR)/demo-aws"
