@@ -67,8 +67,9 @@ impl Shop {
         if invoice.customer == "nobody" {
             return Err(Failed::give_up("nobody pays no invoices"));
         }
-        self.note(effect, &ctx)?;
+        // Tests kill the worker as soon as the journal has the entry, so the entry comes last.
         fs::write(self.path(&ctx), serde_json::to_vec(&invoice)?)?;
+        self.note(effect, &ctx)?;
         while let Some(file) = &order.waits_for
             && !self.0.join(file).exists()
         {
