@@ -1,6 +1,7 @@
 //! Integration tests of hosted Terraform providers, run against the test provider.
 
 mod calls;
+mod cloud;
 mod cluster;
 mod host;
 mod hosts;

@@ -32,6 +32,7 @@ impl Stage {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let journal = dir.path().join("cloud.jsonl");
+        fs::write(&journal, "").unwrap();
         tokio::spawn(async move { serve(listener, &journal).await });
         Self { dir, url }
     }

@@ -4,10 +4,12 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use anneal_tests::cloud::{Did, Happened, read_journal, serve};
+use anneal_tests::cloud::{Did, Happened, read_journal};
 use anneal_tests::{Anneal, Cluster, PATIENCE, Variables, eventually};
 use serde_json::Value as Json;
 use tempfile::TempDir;
+
+use crate::cloud::start_cloud;
 
 /// The members, in the order of their hosts, and what they find there.
 pub(crate) struct Stage {
@@ -234,20 +236,4 @@ pub(crate) fn install(mirror: &Path, version: &str) {
     fs::create_dir_all(&dir).expect("a directory");
     let program = dir.join(format!("terraform-provider-rehearsal_v{version}"));
     symlink(env!("CARGO_BIN_EXE_terraform-provider-rehearsal"), program).expect("a link");
-}
-
-fn start_cloud(journal: &Path) -> String {
-    let (told, address) = std::sync::mpsc::channel();
-    let journal = journal.to_owned();
-    std::thread::spawn(move || {
-        let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-        runtime.block_on(async {
-            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await;
-            let listener = listener.expect("a port");
-            let address = listener.local_addr().expect("an address");
-            told.send(address).expect("somebody waits for it");
-            serve(listener, &journal).await
-        })
-    });
-    format!("http://{}", address.recv().expect("a cloud"))
 }
