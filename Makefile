@@ -29,7 +29,7 @@ ALL = --locked --workspace --all-features
 # Prints the cost of a cold build if nothing was built with this profile yet. Usage: PROFILE
 first-build = @[ -d "$(CARGO_TARGET_DIR)/$(1)/deps" ] || echo "Nothing is compiled yet. $(COST_$(1))"
 COST_debug = make verify and make test together take 26 minutes and at least 3.4 GB on two cores of a 2.6 GHz AMD EPYC.
-COST_demo = The demo takes 8 minutes on two cores of a 2.0 GHz Xeon.
+COST_demo = The demo takes 5 minutes and 1.5 GB on two cores of a 2.6 GHz AMD EPYC.
 COST_release = A release build takes about 30 minutes on two slow cores.
 
 # The demo's first output should not be long in coming: it is built quickly, and without OpenStack's types, unless there is a
