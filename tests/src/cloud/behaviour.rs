@@ -120,7 +120,7 @@ impl Behaviour {
         ]
     }
 
-    /// What goes wrong with the next call.
+    /// Chooses the fault, if any, to inject into the next call.
     pub fn draw(&self, chance: &mut Chance) -> Option<Fault> {
         let mut drawn = chance.between(0, 1000);
         for (fault, often) in self.rates() {
