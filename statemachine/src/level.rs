@@ -13,8 +13,8 @@ use crate::command::{
     Failure, Hooks, Policy, ReplacementPolicy, Restricted,
 };
 
-/// The newest level that this release knows. Level 0 is the first release, commit `ece02ab`.
-pub const NEWEST: u32 = 1;
+/// The newest level that this build supports. Release `ece02ab` has level 0, and `4b966fbe` has level 1.
+pub const NEWEST: u32 = 2;
 
 /// A change of what entries do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
