@@ -175,6 +175,85 @@ END
   rm -f "$world/away"
 }
 
+signals() { # wait conditions, hooks and a scaling policy
+  template waiting <<'END'
+resources:
+  handle: { type: OS::Heat::WaitConditionHandle }
+  ready: { type: OS::Heat::WaitCondition, properties: { handle: { get_resource: handle }, timeout: 600 } }
+  hooked: { type: OS::Heat::TestResource, depends_on: ready }
+END
+  echo 'resource_registry: { resources: { hooked: { hooks: pre-create } } }' >hooks.yaml
+  ok stack create waiting -f waiting.yaml -e hooks.yaml
+  until quietly resource signal waiting handle --data '{"status": "SUCCESS"}'; do sleep 0.2; done
+  until quietly resource clear-hook waiting hooked pre-create --wait=60s; do sleep 0.2; done
+  ok stack delete waiting --wait=60s
+}
+
+groups() { # nested templates and both kinds of group; the stack stays
+  template unit <<'END'
+resources:
+  box: { type: OS::Heat::TestResource }
+outputs:
+  OS::stack_id: { value: { get_resource: box } }
+END
+  template pools <<'END'
+parameters:
+  size: { type: number, default: 3 }
+  removed: { type: comma_delimited_list, default: [] }
+resources:
+  fixed:
+    type: OS::Heat::ResourceGroup
+    properties:
+      count: { get_param: size }
+      removal_policies: [{ resource_list: { get_param: removed } }]
+      resource_def: { type: unit.yaml }
+  elastic:
+    type: OS::Heat::AutoScalingGroup
+    properties: { min_size: 1, max_size: 5, desired_capacity: 2, resource: { type: OS::Heat::TestResource } }
+  more:
+    type: OS::Heat::ScalingPolicy
+    properties: { auto_scaling_group_id: { get_resource: elastic }, adjustment_type: change_in_capacity, scaling_adjustment: 1 }
+outputs:
+  size: { value: { get_attr: [elastic, current_size] } }
+END
+  put pools
+  put pools -p size=2 -p removed=1
+  ok resource signal pools more
+  until [ "$("$anneal" stack outputs pools size 2>/dev/null)" = 3 ]; do sleep 0.2; done
+}
+
+operations() { # imports, references, renames, marks, snapshots, abandoning, and equal physical ids
+  echo found >"$world/found"; echo foreign >"$world/foreign"
+  template managed <<END
+resources:
+  found: { type: Anneal::File, properties: { path: $world/found, content: "found\n" } }
+  foreign: { type: Anneal::File, external_id: $world/foreign, properties: { path: $world/foreign } }
+  old_name: { type: OS::Heat::RandomString }
+END
+  put managed --import "found=$world/found"
+  ok stack snapshot take managed
+  sed -i 's/old_name/new_name/' managed.yaml; echo 'moved: { old_name: new_name }' >>managed.yaml
+  put managed
+  ok resource mark managed new_name --reason leaked --wait=60s
+  ok stack abandon managed --wait=60s
+  rm "$world/found" "$world/foreign"
+  template row <<'END'
+resources:
+  row: { type: Anneal::Command, properties: { create: 'echo "{\"id\": \"42\"}"', delete: 'true' } }
+END
+  put row
+  may_fail --namespace other up row -f row.yaml --wait=60s
+  ok --namespace other stack delete row --wait=60s
+  ok stack delete row --wait=60s
+}
+
+administration() { # tokens, and pausing the cluster
+  ok token create kept --role viewer
+  ok token revoke "$("$anneal" token create revoked --role operator --namespace other 2>/dev/null)"
+  ok cluster pause
+  ok cluster resume
+}
+
 lasting() { # what later releases find, say the same of, and go on with
   template files <<END
 resources:
@@ -205,7 +284,7 @@ say() { # what it says of every stack
 }
 
 serve
-for history in values files failures large interrupted members lasting; do
+for history in values files failures large interrupted members signals groups operations administration lasting; do
   echo "$history" >&2; $history; stop; serve
 done
 say stopped; stop

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Prints where the binary of the released build is, which today's is held against. RELEASED=PATH names one; otherwise it is
-# built from this repository's history, once, below CARGO_TARGET_DIR.
+# Prints the path of the released binary that upgrade tests start from. RELEASED=PATH names one. Otherwise the latest
+# release, or the commit in RELEASE, is built once from this repository's history, below CARGO_TARGET_DIR.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-commit=ece02ab
+commit=${RELEASE:-4b966fbe}
 [ -z "${RELEASED:-}" ] || { realpath "$RELEASED"; exit; }
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 home=$target/released/$commit

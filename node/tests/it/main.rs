@@ -19,6 +19,7 @@ mod listener;
 mod members;
 mod others_objects;
 mod providers;
+mod released;
 mod restart;
 mod rolled_back;
 mod samples;

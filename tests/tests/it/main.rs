@@ -23,6 +23,7 @@ mod mutants;
 mod nested;
 mod openstack;
 mod released;
+mod released_api;
 mod rolled_back;
 mod secrets;
 mod service;

@@ -230,6 +230,13 @@ fn what_was_stopped_in_order_says_the_same_and_goes_on() {
             assert_eq!(&updated.expect("an update")["revision"], then, "{stack}");
         }
 
+        // Groups keep the members that a removal policy and a scaling signal left them with.
+        if let Some(then) = found.said.get("default/pools") {
+            let updated = anneal.json(&["stack", "update", "pools", "--keep"]);
+            let revision = &updated.expect("an update")["revision"];
+            assert_eq!(revision, &then["stack"]["revision"]);
+        }
+
         // What its files stack had made is gone: that is drift, which is healed.
         for n in 0..5 {
             let file = world.path().join(format!("d/f{n}"));

@@ -21,7 +21,7 @@ fn runs(command: &mut Command) {
 }
 
 /// Returns the interpreter and the package's directory, or `None` if pip cannot install here.
-fn environment() -> Option<(PathBuf, PathBuf)> {
+pub(crate) fn environment() -> Option<(PathBuf, PathBuf)> {
     let python = python("python", PACKAGES)
         .inspect_err(|why| println!("skipped: cannot install the Python packages: {why}"))
         .ok()?;
@@ -41,7 +41,7 @@ fn python_package_passes_ruff_and_mypy() {
         command.current_dir(&package).arg("-m").arg(name);
         command
     };
-    runs(module("ruff").args(["check", "--no-cache", "."]));
+    runs(module("ruff").args(["check", "--no-cache", ".", "../tests/released"]));
     runs(module("ruff").args(["format", "--no-cache", "--check", ".", "../examples/python"]));
     runs(module("mypy").args(["--cache-dir", "/dev/null"]));
 }

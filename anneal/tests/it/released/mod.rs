@@ -2,8 +2,11 @@
 //! and what it answered; the README there says what is held, and how a release adds its own.
 
 mod answers;
+mod config;
 mod offer;
 
+#[path = "../../../../tests/released/4b966fbe/client.rs"]
+mod client_of_4b966fbe;
 #[path = "../../../../tests/released/ece02ab/client.rs"]
 mod client_of_ece02ab;
 
@@ -129,4 +132,6 @@ async fn programs_written_against_the_client_library_still_run() {
     let cluster = CannedCluster::start();
     let done = client_of_ece02ab::run(&cluster.endpoint()).await;
     done.expect("the program of ece02ab runs to its end");
+    // This program only has to compile.
+    let _ = client_of_4b966fbe::program;
 }

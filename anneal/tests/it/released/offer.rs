@@ -47,7 +47,8 @@ pub(crate) fn command_lines(command: &str, help: &str) -> [String; 2] {
 
 fn is_option(line: &str) -> bool {
     let text = line.trim_start();
-    text.starts_with('-') && line.len() - text.len() <= OPTION_INDENT
+    // Unindented lines are prose that happens to wrap before a flag.
+    text.starts_with('-') && (1..=OPTION_INDENT).contains(&(line.len() - text.len()))
 }
 
 /// The names under `Arguments:`.
@@ -66,6 +67,12 @@ fn value(of: &str, placeholder: &str) -> String {
         (_, "HOST:PORT" | "HOST:PORT,…") => "127.0.0.1:7400",
         (_, "DURATION") => "5s",
         (_, "KEY=VALUE") => "size=2",
+        (_, "RESOURCE=ID") => "page=1",
+        (_, "ID=HOST:PORT") => "1=127.0.0.1:7400",
+        (_, "URL") => "https://127.0.0.1:7400",
+        (_, "HOST") => "localhost",
+        (_, "HOOK") => "pre-create",
+        (_, "ROLE") => "viewer",
         (_, "BOOL") => "false",
         (_, "FORM") => "json",
         (_, "N" | "BYTES" | "MEMBER") => "1",

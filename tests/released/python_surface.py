@@ -1,0 +1,73 @@
+"""Print the public API of the Python package, one fact per line.
+
+A later release must print every line that an earlier one printed.
+"""
+
+import inspect
+import re
+import subprocess
+import sys
+import typing
+from collections.abc import Iterator
+
+import anneal
+
+INSTANCE_ATTRIBUTE = re.compile(r"^ +self\.(\w+)(?:: [^=\n]+)? = ", re.MULTILINE)
+PUBLIC_DUNDERS = re.compile(r"__(init|call|a?enter|a?exit|await|a?iter|getitem|getattr|len|contains)__")
+
+
+def function_facts(name: str, function: object) -> Iterator[str]:
+    """Describe every way in which a function can be called."""
+    yield f"{name} is {'async' if inspect.iscoroutinefunction(function) else 'a function'}"
+    required = []
+    for position, parameter in enumerate(inspect.signature(function).parameters.values()):
+        if parameter.kind in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD):
+            yield f"{name} accepts {parameter.kind.description} arguments"
+            continue
+        if parameter.kind != parameter.KEYWORD_ONLY:
+            yield f"{name} accepts {parameter.name} at position {position}"
+        if parameter.kind != parameter.POSITIONAL_ONLY:
+            yield f"{name} accepts {parameter.name} by keyword"
+        if parameter.default is parameter.empty:
+            required.append(parameter.name)
+        elif isinstance(parameter.default, str | int | float | None):
+            yield f"{name} defaults {parameter.name} to {parameter.default!r}"
+    yield f"{name} requires only ({', '.join(required)})"
+    overloads = typing.get_overloads(function)
+    if function not in overloads:
+        for overload in overloads:
+            yield from function_facts(name, overload)
+
+
+def class_facts(name: str, cls: type) -> Iterator[str]:
+    """Describe the public bases, fields and methods of a class."""
+    for base in cls.__mro__[1:-1]:
+        if not base.__name__.startswith("_"):
+            yield f"{name} extends {base.__name__}"
+    members = {}
+    for base in reversed(cls.__mro__):
+        if base.__module__.startswith("anneal"):
+            members |= dict.fromkeys(INSTANCE_ATTRIBUTE.findall(inspect.getsource(base))) | dict(vars(base))
+    for member, value in members.items():
+        if member.startswith("_") and not PUBLIC_DUNDERS.fullmatch(member):
+            continue
+        # Users receive instances of the other classes from the library.
+        if member == "__init__" and not issubclass(cls, (anneal.AnnealError, anneal.Fail, anneal.Retry, anneal.Flow)):
+            continue
+        yield f"{name}.{member} exists"
+        if inspect.isfunction(value):
+            yield from function_facts(f"{name}.{member}", value)
+
+
+def facts() -> Iterator[str]:
+    """Describe every exported name, and the flags of `python -m anneal worker`."""
+    for name in anneal.__all__:
+        value = getattr(anneal, name)
+        yield f"{name} is exported"
+        yield from class_facts(name, value) if inspect.isclass(value) else function_facts(name, value)
+    usage = subprocess.check_output([sys.executable, "-m", "anneal", "worker", "--help"], text=True)
+    for flag in re.findall(r"--[a-z-]+", usage):
+        yield f"python -m anneal worker accepts {flag}"
+
+
+print("\n".join(sorted(set(facts()))))

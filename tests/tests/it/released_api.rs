@@ -1,0 +1,56 @@
+//! The Python package and Heat's REST API still offer everything that earlier releases offered.
+//! Each script in `tests/released/` prints one fact per line, and no recorded fact may disappear.
+
+use std::{
+    collections::HashSet,
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use anneal_tests::Cluster;
+
+use crate::steps::environment;
+
+fn released() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("released")
+}
+
+fn assert_prints_recorded_facts(script: &mut Command, recording: &str) {
+    let output = script.env("PYTHONDONTWRITEBYTECODE", "1").output();
+    let output = output.expect("Python starts");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr}");
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let current: HashSet<&str> = stdout.lines().collect();
+
+    let releases = fs::read_dir(released()).expect("the recorded releases");
+    let paths = releases.map(|release| release.expect("an entry").path().join(recording));
+    let recorded: String = paths.flat_map(fs::read_to_string).collect();
+    assert!(!recorded.is_empty(), "no release has a {recording}");
+    let lost: Vec<&str> = recorded
+        .lines()
+        .filter(|fact| !current.contains(fact))
+        .collect();
+    assert!(lost.is_empty(), "no longer true:\n{}", lost.join("\n"));
+}
+
+#[test]
+fn python_package_keeps_its_released_api() {
+    let Some((python, package)) = environment() else {
+        return;
+    };
+    let mut script = Command::new(python);
+    script.arg(released().join("python_surface.py"));
+    script.env("PYTHONPATH", package.join("src"));
+    assert_prints_recorded_facts(&mut script, "python_api.txt");
+}
+
+#[test]
+fn heat_api_keeps_its_released_routes_and_fields() {
+    let cluster = Cluster::start(1, &[]);
+    let mut script = Command::new("python3");
+    script.arg(released().join("heat_surface.py"));
+    script.arg(cluster.members[0].address());
+    assert_prints_recorded_facts(&mut script, "heat_api.txt");
+}
