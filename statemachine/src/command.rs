@@ -256,6 +256,7 @@ impl CommandKind {
             | Self::Retry { request, .. }
             | Self::Resolve { request, .. }
             | Self::MarkHealth { request, .. }
+            | Self::Signal { request, .. }
             | Self::ClearHook { request, .. }
             | Self::Import { request, .. }
             | Self::PauseCluster { request, .. }

@@ -83,6 +83,8 @@ pub enum Feature {
     ProgramsBringTypes,
     /// A lost call that goes on without its engine is looked at from the same host.
     CallsOutliveEngines,
+    /// Signals are recorded in the audit log.
+    SignalsAreAudited,
 }
 
 impl Feature {
@@ -120,6 +122,7 @@ impl Feature {
             | Self::UsersGoFirst
             | Self::ProgramsBringTypes
             | Self::CallsOutliveEngines => 1,
+            Self::SignalsAreAudited => 2,
         }
     }
 }

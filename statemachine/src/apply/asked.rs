@@ -3,6 +3,7 @@
 use crate::command::{Change, CommandKind, StackAction};
 use crate::context::ApplyContext;
 use crate::id::{StackId, Text};
+use crate::level::Feature;
 use crate::outcome::Outcome;
 use crate::row::{AskedRow, RowKey, RowValue};
 
@@ -88,6 +89,12 @@ impl ApplyContext<'_> {
             CommandKind::ClearHook {
                 stack, resource, ..
             } => ("clear_hook", of(stack, resource)),
+            // The signal's id and body are left out: they may contain secrets.
+            CommandKind::Signal { instance, .. } if self.state.has(Feature::SignalsAreAudited) => {
+                let instance = self.state.instances.get(instance)?;
+                let resource = &self.state.resource(instance.row.resource).row;
+                ("signal", of(&resource.stack, &resource.name))
+            }
             CommandKind::Import { stack, items, .. } => {
                 let first = items.first().map_or(&nothing, |item| &item.resource);
                 ("import", of(stack, first))
