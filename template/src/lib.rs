@@ -78,6 +78,7 @@ pub use listed::{
 };
 pub use locate::{Places, Step};
 pub use moved::Moved;
+pub use nested::mark_known;
 pub use nested::{
     IDS, Inside, KNOWN, KNOWN_ATTRIBUTE, SCALED, SCALING_POLICY, Scale, Through, bring_heard,
     forget_refused, is_group, is_kept, is_nested, longest_pause_ms, nests, note_group, put_known,

@@ -110,10 +110,10 @@ fn news(
     for name in concerned {
         if let Some(signalled) = scaling::signalled(replica, now, &name)? {
             policies.push(signalled);
-        } else if let Some(found) = lookup.attribute(&name, KNOWN_ATTRIBUTE)
-            && put_known(&mut with_known, &name, found.value.clone())
+        } else if let Some(found) = resolved(&lookup, &name)?
+            && put_known(&mut with_known, &name, found.clone())
         {
-            known.push((name, found.value));
+            known.push((name, found));
         }
     }
     // A stack that has stopped after a failure is set going by whoever asks for something, as a signal does, and by nothing else.
@@ -138,6 +138,24 @@ fn news(
         }
         prepared => Ok(Some((prepared?.difference, why))),
     }
+}
+
+/// Returns the properties that the resource `name` has resolved, with the sensitive ones marked.
+fn resolved(lookup: &StackValues<'_>, name: &str) -> Result<Option<Value>, Refused> {
+    let Some(found) = lookup.attribute(name, KNOWN_ATTRIBUTE) else {
+        return Ok(None);
+    };
+    let desired = lookup.replica.desired(lookup.stack, name);
+    let Some(digest) = desired.and_then(|desired| desired.definition) else {
+        return Ok(Some(found.value));
+    };
+    let definition = lookup.replica.definition(digest)?;
+    let sensitive = match anneal_template::evaluate_partial(&definition.body, lookup) {
+        Ok(evaluated) if evaluated.unknown.is_empty() => evaluated.sensitive,
+        // An input has just changed, so only the mark on the whole attribute is available.
+        _ => Vec::from_iter(found.sensitive.then(String::new)),
+    };
+    Ok(Some(anneal_template::mark_known(found.value, &sensitive)))
 }
 
 /// The first thing that is wrong.

@@ -212,7 +212,10 @@ impl<'a> ResourceCompiler<'a, '_> {
         if let (Some(known), Some(given)) = (known, given) {
             grown.kept.insert(name, known.clone());
             for name in awaited.keys() {
-                properties.insert(name.clone(), Value::from_json(&given[name]));
+                let is_secret = matches!(nest, Nest::Template(_))
+                    && super::known::is_sensitive(&known.value, name);
+                let value = Value::from_json(&given[name]).marked(is_secret);
+                properties.insert(name.clone(), value);
             }
             // Until now nobody has looked at them.
             let all = std::mem::take(properties);

@@ -354,7 +354,7 @@ fn definition(
         let known = [known, KNOWN_ATTRIBUTE.to_owned()].map(Value::Text);
         let known = Value::call(Function::GetAttr, Value::List(known.into()));
         beside.insert("known".to_owned(), known);
-        beside.insert("used".to_owned(), Value::from_json(used));
+        beside.insert("used".to_owned(), super::known::with_marks(used));
     }
     if let Some(why) = &joint.refused {
         beside.insert("refused".to_owned(), Value::Text(why.clone()));

@@ -3,9 +3,58 @@
 
 use serde_json::{Value as Json, json};
 
-use super::expand::{KEPT, KNOWN, KNOWN_AT, REFUSED, SCALED};
+use super::expand::{KEPT, KNOWN, KNOWN_AT, KNOWN_ATTRIBUTE, REFUSED, SCALED};
 use super::group::SCALED_MS;
 use crate::definition::{CompiledResource, ParameterValue, ParameterValues};
+use crate::value::Value;
+
+/// The key under which a map of resolved properties lists those that are sensitive.
+const SENSITIVE: &str = "$sensitive";
+
+/// Records which of the resolved properties in `known` are sensitive, so that they keep their mark
+/// when the stack is compiled with them. `pointers` lists the sensitive properties of the resource
+/// that resolved them, as JSON pointers.
+pub fn mark_known(mut known: Json, pointers: &[String]) -> Json {
+    let Some(properties) = known.as_object_mut() else {
+        return known;
+    };
+    let is_sensitive = |name: &&String| {
+        let name = name.replace('~', "~0").replace('/', "~1");
+        let own = format!("/attributes/{KNOWN_ATTRIBUTE}/{name}/");
+        let mut pointers = pointers.iter().map(|pointer| format!("{pointer}/"));
+        pointers.any(|pointer| pointer.starts_with(&own) || own.starts_with(&pointer))
+    };
+    let sensitive: Vec<String> = properties.keys().filter(is_sensitive).cloned().collect();
+    if !sensitive.is_empty() {
+        properties.insert(SENSITIVE.to_owned(), sensitive.into());
+    }
+    known
+}
+
+/// Whether [`mark_known`] has recorded the property `name` as sensitive.
+pub(super) fn is_sensitive(known: &Json, name: &str) -> bool {
+    let names = known.get(SENSITIVE).and_then(Json::as_array);
+    names.is_some_and(|names| names.iter().any(|it| it == name))
+}
+
+/// Converts resolved properties to a value in which the sensitive ones are marked.
+pub(super) fn with_marks(known: &Json) -> Value {
+    let Some(properties) = known.as_object() else {
+        return Value::from_json(known);
+    };
+    let properties = properties.iter().filter(|(name, _)| *name != SENSITIVE);
+    let marked = properties.map(|(name, value)| {
+        let value = Value::from_json(value).marked(is_sensitive(known, name));
+        (name.clone(), value)
+    });
+    Value::Map(marked.collect())
+}
+
+/// Compares resolved properties without their marks. Values that an earlier release stored have no
+/// marks, and adding them would change the definitions of an unchanged stack.
+fn has_same_values(one: &Json, other: &Json) -> bool {
+    with_marks(one).to_json() == with_marks(other).to_json()
+}
 
 /// Puts among the parameter values what a resource knows by now that says which others there are. Whether that is new: what could not be
 /// used is not.
@@ -14,8 +63,10 @@ pub fn put_known(values: &mut ParameterValues, resource: &str, known: Json) -> b
         return false;
     };
     let (name, refused) = (format!("{KNOWN}{path}"), format!("{REFUSED}{path}"));
-    let is_used = values.get(&name).is_some_and(|used| used.value == known);
-    let is_refused = |refused: &ParameterValue| refused.value.get("known") == Some(&known);
+    let is_used = values
+        .get(&name)
+        .is_some_and(|used| has_same_values(&used.value, &known));
+    let is_refused = |refused: &ParameterValue| has_same_values(&refused.value["known"], &known);
     if is_used || values.get(&refused).is_some_and(is_refused) {
         return false;
     }
@@ -114,6 +165,29 @@ pub fn forget_refused(values: &mut ParameterValues) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_sensitive_properties_are_marked() {
+        let resolved = json!({ "password": "swordfish", "pass": 1 });
+        let known = mark_known(resolved.clone(), &["/attributes/known/password".to_owned()]);
+        assert!(is_sensitive(&known, "password") && !is_sensitive(&known, "pass"));
+        assert_eq!(with_marks(&known).to_json(), resolved);
+        assert_eq!(mark_known(resolved.clone(), &[]), resolved);
+    }
+
+    #[test]
+    fn a_mark_alone_does_not_change_a_stack_of_an_earlier_release() {
+        let mut values = ParameterValues::new();
+        let marked = |password: &str| mark_known(json!({ "password": password }), &[String::new()]);
+        assert!(put_known(
+            &mut values,
+            "inner//known",
+            json!({ "password": "old" })
+        ));
+        assert!(!put_known(&mut values, "inner//known", marked("old")));
+        assert!(put_known(&mut values, "inner//known", marked("new")));
+        assert!(is_sensitive(&values["$known.inner"].value, "password"));
+    }
 
     #[test]
     fn what_was_refused_is_not_new_until_it_is_something_else() {

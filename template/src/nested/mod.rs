@@ -32,7 +32,7 @@ pub use inside::{Inside, Through};
 pub use join::refusing;
 pub(crate) use join::{join, references_in};
 pub(crate) use known::keep_heard;
-pub use known::{bring_heard, forget_refused, put_known, refuse_known, refuse_used};
+pub use known::{bring_heard, forget_refused, mark_known, put_known, refuse_known, refuse_used};
 pub(crate) use stack::TYPE as STACK;
 pub(crate) use template::{Loaded, Templates};
 
