@@ -25,6 +25,11 @@ const DIRECTORY: &str = ".anneal";
 const ADDRESS: &str = "address";
 /// The file in it that makes it a data directory.
 const VERSION: &str = "VERSION";
+/// Keeps the directory out of version control: its state contains secrets.
+const GITIGNORE: (&str, &str) = (
+    ".gitignore",
+    "# Anneal's local state, which contains secrets.\n*\n",
+);
 /// It is alone, so its elections are quick: a command should not wait for seconds to begin.
 const HEARTBEAT: Duration = Duration::from_millis(50);
 /// See [`HEARTBEAT`].
@@ -162,7 +167,10 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
             config.drain_timeout = FAR;
         }
     }
-    let member = Member::start(config, providers::registry()).await?;
+    let member = Member::start(config, providers::registry()).await;
+    // Not earlier: a member refuses to initialize a directory that is not empty.
+    write_gitignore();
+    let member = member?;
     if purpose != Purpose::Look {
         // What is asked for next is done by the newest rules. A directory whose cluster has other members keeps its level.
         member.replica().until_newest_level(LEVEL_PATIENCE).await;
@@ -176,6 +184,21 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
         address,
         member: Some(member),
     })
+}
+
+/// Adds a `.gitignore` to the state directory, unless it already has one.
+fn write_gitignore() {
+    let (name, content) = GITIGNORE;
+    let path = Path::new(DIRECTORY).join(name);
+    if Embedded::exists()
+        && !path.exists()
+        && let Err(error) = std::fs::write(&path, content)
+    {
+        output::note(&format!(
+            "warning: cannot write {}: {error}. Keep ./{DIRECTORY} out of version control: it contains secrets",
+            path.display()
+        ));
+    }
 }
 
 /// Whether its engine is in the middle of something.

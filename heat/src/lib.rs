@@ -78,20 +78,10 @@ where
         uids: Uids::of(cluster_id),
         large_bodies: Arc::new(Semaphore::new(call::LARGE_AT_ONCE)),
     };
-    let routes = routes().into_iter();
-    let router = routes.fold(Router::new(), |router, (path, methods)| {
-        router.route(&format!("/v1/{{project}}{path}"), methods)
+    let router = all_routes().fold(Router::new(), |router, (path, methods)| {
+        router.route(&path, methods)
     });
     router
-        .route("/", get(language::api_versions))
-        // Some clients look there for the version.
-        .route("/v1/{project}", get(language::api_versions))
-        .route("/v1/signal", post(signal::signal_by_token))
-        .route(
-            "/v1/signal/{token}",
-            post(signal::signal_by_token).put(signal::signal_by_token),
-        )
-        .route("/v1/metadata/{token}", get(signal::metadata_by_token))
         .fallback(async || Failure::no_such_path())
         .method_not_allowed_fallback(async || Failure::wrong_method())
         .layer(middleware::from_fn_with_state(
@@ -109,6 +99,29 @@ pub fn forbidden(why: &str) -> axum::response::Response {
 /// The same of somebody whom the member does not let in.
 pub fn refused(status: Status) -> axum::response::Response {
     Failure::from(status).into_response()
+}
+
+/// Returns the pattern of every path that the API serves, such as `/v1/{project}/stacks`.
+pub fn paths() -> Vec<String> {
+    all_routes().map(|(path, _)| path).collect()
+}
+
+fn all_routes() -> impl Iterator<Item = (String, MethodRouter<Heat>)> {
+    let global = [
+        ("/", get(language::api_versions)),
+        // Some clients look there for the version.
+        ("/v1/{project}", get(language::api_versions)),
+        ("/v1/signal", post(signal::signal_by_token)),
+        (
+            "/v1/signal/{token}",
+            post(signal::signal_by_token).put(signal::signal_by_token),
+        ),
+        ("/v1/metadata/{token}", get(signal::metadata_by_token)),
+    ];
+    let global = global.map(|(path, methods)| (path.to_owned(), methods));
+    let in_project = routes().into_iter();
+    let in_project = in_project.map(|(path, methods)| (format!("/v1/{{project}}{path}"), methods));
+    global.into_iter().chain(in_project)
 }
 
 /// Every path below the project, and who answers there.

@@ -7,7 +7,10 @@ use anneal_proto::v1;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::{DEPLOYMENTS, GROUPS, Software, config, deployments_on, given, part, submit};
+use super::{
+    DEPLOYMENTS, GROUPS, SECRET_CONFIG, Software, config, deployments_on, given, has_secret_config,
+    part, submit,
+};
 use crate::{
     call::{Answer, Call, Object, found},
     failure::Failure,
@@ -84,8 +87,14 @@ fn tells_end(body: &Object) -> bool {
 /// Takes over what a client says of a deployment that is its own.
 async fn take_over(call: &Call, body: &Object, asked: &mut Object) -> Result<(), Failure> {
     if let Some(id) = body.get("config_id").and_then(Value::as_str) {
-        let mut definition = config::with_id(call, id).await?.definition();
+        let config = config::with_id(call, id).await?;
+        let mut definition = config.definition();
         definition.insert("id".to_owned(), id.into());
+        if config.resource.attributes.iter().any(|it| it.sensitive) {
+            let public = object(json!({ "name": definition["name"], SECRET_CONFIG: true }));
+            let secret = std::mem::replace(&mut definition, public);
+            asked.insert(SECRET_CONFIG.to_owned(), secret.into());
+        }
         asked.insert("definition".to_owned(), definition.into());
     }
     for (name, absent) in [
@@ -108,9 +117,13 @@ async fn submit_deployment(
     stack: (&str, Extent),
     asked: Object,
 ) -> Result<u64, Failure> {
+    let config = match has_secret_config(&asked) {
+        true => json!({ "get_param": SECRET_CONFIG }),
+        false => part("definition"),
+    };
     let properties = json!({
         "server": part("server_id"),
-        "config": part("definition"),
+        "config": config,
         "input_values": { "map_merge": [{ ACTION: part("action") }, part("input_values")] },
         "name": { "get_param": [super::ASKED, "definition", "name"] },
     });

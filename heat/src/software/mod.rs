@@ -42,6 +42,15 @@ const GROUPS: [&str; 2] = [
 const ALONE: &str = "software";
 /// The parameter of these that has what was asked.
 const ASKED: &str = "asked";
+/// The hidden parameter for a deployment's config if that contains secrets. Viewers can read
+/// [`ASKED`], which then only names the config.
+const SECRET_CONFIG: &str = "secret_config";
+
+/// Whether the config of a deployment is kept in [`SECRET_CONFIG`].
+fn has_secret_config(asked: &Object) -> bool {
+    let definition = asked.get("definition");
+    definition.is_some_and(|definition| definition[SECRET_CONFIG] == true)
+}
 
 /// What the names of stacks begin with that only deploy something on this server.
 pub fn deployments_on(server: &str) -> String {
@@ -133,11 +142,13 @@ fn given(body: &Object, name: &str, absent: Value) -> Value {
 /// The stack of a config or deployment alone. `properties`: how those of its resource follow from what was asked.
 async fn submit(
     call: &Call,
-    (name, extent): (&str, Extent),
+    (name, mut extent): (&str, Extent),
     (type_name, properties): (&str, Value),
-    asked: Object,
+    mut asked: Object,
 ) -> Result<u64, Failure> {
-    let body = json!({
+    let secret_config = asked.remove(SECRET_CONFIG);
+    let has_secret_config = has_secret_config(&asked);
+    let mut body = json!({
         "template": {
             "heat_template_version": "2021-04-16",
             "parameters": { ASKED: { "type": "json" } },
@@ -146,6 +157,14 @@ async fn submit(
         "parameters": { ASKED: asked },
         "tags": [HIDDEN, ALONE],
     });
+    if has_secret_config {
+        body["template"]["parameters"][SECRET_CONFIG] = json!({ "type": "json", "hidden": true });
+        match secret_config {
+            Some(config) => body["parameters"][SECRET_CONFIG] = config,
+            // An update that names no config keeps the stored value.
+            None => extent = Extent::Alter,
+        }
+    }
     let body = crate::stack::show::object(body);
     let mut submission = Submission::read(call, body, name, extent)?;
     // Whoever has told of a failure may tell of a success after it.

@@ -38,6 +38,16 @@ impl Asking {
         })
     }
 
+    /// An unauthenticated caller who presents the signal token of a resource.
+    pub(crate) fn signal_token(line: Option<&Line>) -> Arc<Self> {
+        let from = line.and_then(|line| line.ends.remote_addr());
+        Arc::new(Self {
+            known: "the resource's signal token".to_owned(),
+            said: Mutex::default(),
+            from: from.map(|from| from.ip().to_string()),
+        })
+    }
+
     pub(crate) fn new(caller: &Caller, line: &Line, headers: &HeaderMap) -> Self {
         let passed_on = headers.get(HEADER).filter(|_| caller.is_member);
         let passed_on = passed_on.and_then(|value| {

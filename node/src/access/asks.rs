@@ -14,6 +14,11 @@ pub(crate) trait Asks {
         false
     }
 
+    /// Whether the request asks for values computed from hidden parameters, as Heat returns them.
+    fn hides_values_only(&self) -> bool {
+        false
+    }
+
     /// Where it says who asks.
     fn by(&mut self) -> Option<&mut String> {
         None
@@ -52,6 +57,10 @@ macro_rules! of_stack {
 
             fn shows_secrets(&self) -> bool {
                 self.stack.as_ref().is_some_and(|stack| stack.show_secrets)
+            }
+
+            fn hides_values_only(&self) -> bool {
+                self.stack.as_ref().is_some_and(|stack| stack.hide_values_only)
             }
         })*
     };
@@ -104,6 +113,10 @@ impl Asks for v1::StackRef {
 
     fn shows_secrets(&self) -> bool {
         self.show_secrets
+    }
+
+    fn hides_values_only(&self) -> bool {
+        self.hide_values_only
     }
 }
 

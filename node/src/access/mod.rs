@@ -3,13 +3,15 @@
 //! `calls` has every call of the port with what it needs. The listener finds out who is at the other end of a connection
 //! (`line`, `certificate`, `visitor`), looks up what that caller may do (`caller`), and lets a call in or refuses it (`member/door.rs`). What
 //! hangs on the namespace that a request names is decided where the request is read (`permit`). Web pages of others are kept out
-//! (`page`), and those of the member stand for whoever has signed their browser in (`sessions`).
+//! (`page`), and those of the member stand for whoever has signed their browser in (`sessions`). `disclosure` decides which secrets
+//! a response may contain.
 
 pub(crate) mod asked;
 pub(crate) mod asks;
 pub(crate) mod caller;
 pub mod calls;
 pub mod certificate;
+pub(crate) mod disclosure;
 pub(crate) mod line;
 mod local_user;
 pub(crate) mod page;

@@ -14,8 +14,9 @@ use tonic::{Code, Request, Response, Status};
 
 use super::{
     Api, found,
-    mask::{MASK, shows_made},
+    mask::MASK,
     operations,
+    redact::redact_watch,
     resource::is_secret_id,
     stack::end_word,
     stacks::Replies,
@@ -25,7 +26,7 @@ use super::{
     watch,
 };
 use crate::{
-    access::permit::permitted, preview::values::has_hidden_parameters, replica::Rows,
+    access::disclosure::authorize_read, preview::values::has_hidden_parameters, replica::Rows,
     submit::is_by_cluster,
 };
 
@@ -149,7 +150,7 @@ impl Events for Api {
         &self,
         request: Request<v1::ListEventsRequest>,
     ) -> Result<Response<v1::ListEventsReply>, Status> {
-        let message = permitted(request)?;
+        let (message, disclosure) = authorize_read(request)?;
         let stack = self.find_kept(message.stack.as_ref()).await?;
         let limit = token::page_items(message.page_size);
         let mut last = place(&message)?;
@@ -170,8 +171,8 @@ impl Events for Api {
             return Ok(Response::new(v1::ListEventsReply::default()));
         };
         // Whether a stack that is gone had anything to hide, nobody knows.
-        let is_hiding = !message.stack.as_ref().is_some_and(shows_made)
-            && (is_gone || has_hidden_parameters(&self.replica, stack));
+        let is_hiding =
+            !disclosure.shows_derived() && (is_gone || has_hidden_parameters(&self.replica, stack));
         let mut events = Vec::new();
         let mut looked_at = 0;
         loop {
@@ -206,6 +207,9 @@ impl Events for Api {
                     false => token::write(&[&last.0.to_string(), &last.1.to_string()]),
                 };
                 self.note_nesting(stack, &mut events);
+                if let Some(redactor) = self.redactor(stack, disclosure) {
+                    events.iter_mut().for_each(|event| redactor.event(event));
+                }
                 return Ok(Response::new(v1::ListEventsReply {
                     events,
                     next_page_token,
@@ -219,7 +223,9 @@ impl Events for Api {
         &self,
         request: Request<v1::WatchRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        let replies = watch::start(self, permitted(request)?).await?;
+        let (message, disclosure) = authorize_read(request)?;
+        let replies = watch::start(self, message, disclosure).await?;
+        let replies = redact_watch(self.clone(), disclosure, replies);
         Ok(Response::new(Box::pin(replies)))
     }
 }

@@ -17,8 +17,9 @@ use tokio::{sync::mpsc, task::spawn_blocking};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use super::{mask::shows_made, stack::end_word, status::refused};
+use super::{Api, redact::Redactor, stack::end_word, status::refused};
 use crate::{
+    access::disclosure::Disclosure,
     replica::Replica,
     submit::{
         Refused, Stored as _, Then, each_desired, read_fragment, read_parameters, stored_head, then,
@@ -30,23 +31,26 @@ const RANDOM_STRING: &str = "OS::Heat::RandomString";
 const CHUNK: usize = 256 * 1024;
 /// Chunks that wait to be taken.
 const AHEAD: usize = 2;
+/// Resources that share one batch of the redactor: as many as a page of a listing has.
+const BATCH: usize = 1000;
 
 /// The export of a stack, in chunks: as it is declared, or was at a revision.
 pub(super) fn chunks(
-    (replica, registry): (Replica, Arc<Registry>),
+    api: &Api,
     stack: StackId,
     asked: &v1::StackRef,
+    disclosure: Disclosure,
 ) -> impl Stream<Item = Result<v1::TextChunk, Status>> + Send + use<> {
     let (sender, receiver) = mpsc::channel(AHEAD);
-    let (show_secrets, at) = (asked.show_secrets, asked.revision);
-    let show_defaults = shows_made(asked);
+    let (api, at) = (api.clone(), asked.revision);
     spawn_blocking(move || {
         let mut writing = Writing {
-            replica,
-            registry,
+            replica: api.replica.clone(),
+            registry: Arc::clone(&api.registry),
             stack,
-            show_secrets,
-            show_defaults,
+            show_secrets: disclosure.shows_all(),
+            show_defaults: disclosure.shows_derived(),
+            redactor: api.redactor(stack, disclosure),
             revision: Revision::default(),
             then: None,
             at: Some(Revision(at)).filter(|at| at.0 > 0),
@@ -68,6 +72,7 @@ struct Writing {
     show_secrets: bool,
     /// The defaults of hidden parameters stay in the template.
     show_defaults: bool,
+    redactor: Option<Redactor>,
     /// All of it is of this one.
     revision: Revision,
     /// But for this, if an earlier one is wanted.
@@ -93,7 +98,13 @@ impl Writing {
             self.then = Some(then);
         }
         let head = row.head.map(|digest| stored_head(&self.replica, digest));
-        let head = head.transpose()?.unwrap_or_default();
+        let mut head = head.transpose()?.unwrap_or_default();
+        if let Some(redactor) = &self.redactor {
+            let earlier = self.then.iter().flat_map(|then| then.resources.values());
+            redactor.load_parameters(row.parameters);
+            redactor.scan_stack(&head, &earlier.flatten().collect::<Vec<_>>())?;
+            redactor.document(&mut head.template)?;
+        }
         let last = row.last_action;
         let about = json!({
             "name": &*row.name,
@@ -139,16 +150,25 @@ impl Writing {
             if is_nested(name) {
                 return Ok(());
             }
-            let name = Value::from(name);
-            writing
-                .text
-                .push_str(&format!("{comma}{name}:{}", fragment.text));
+            let (name, mut source) = (Value::from(name), fragment.text.clone());
+            if let Some(redactor) = &writing.redactor {
+                redactor.document(&mut source)?;
+            }
+            writing.text.push_str(&format!("{comma}{name}:{source}"));
             comma = ",";
             Ok(())
         })?;
         self.text.push_str("}},\"resources\":{");
-        let mut comma = "";
+        let (mut comma, mut count) = ("", 0_usize);
         self.each_fragment(|writing, name, _| {
+            count += 1;
+            if let Some(redactor) = writing
+                .redactor
+                .as_ref()
+                .filter(|_| count.is_multiple_of(BATCH))
+            {
+                redactor.start_batch();
+            }
             let resource = writing.resource(name)?;
             let name = Value::from(name);
             writing.text.push_str(&format!("{comma}{name}:{resource}"));
@@ -178,7 +198,11 @@ impl Writing {
             .filter(|(_, value)| value.given && (self.show_secrets || !value.hidden));
         let shown: Map<String, Value> = shown.map(|(name, value)| (name, value.value)).collect();
         environment.insert("parameters".to_owned(), Value::Object(shown));
-        Ok(Value::Object(environment))
+        let mut environment = Value::Object(environment);
+        if let Some(redactor) = &self.redactor {
+            redactor.environment(&mut environment);
+        }
+        Ok(environment)
     }
 
     fn file(&mut self, path: &str, content: &[u8], written: &mut BTreeSet<String>) {
@@ -187,8 +211,11 @@ impl Writing {
         }
         let comma = if written.is_empty() { "" } else { "," };
         written.insert(path.to_owned());
-        let (path, content) = (Value::from(path), String::from_utf8_lossy(content));
-        let content = Value::from(content);
+        let mut content = String::from_utf8_lossy(content).into_owned();
+        if let Some(redactor) = &self.redactor {
+            redactor.file(path, &mut content);
+        }
+        let (path, content) = (Value::from(path), Value::from(content));
         self.text.push_str(&format!("{comma}{path}:{content}"));
     }
 
@@ -212,6 +239,12 @@ impl Writing {
             });
             (resource, current.map(|current| current.id))
         });
+        if let (Some(redactor), Some(instance), Value::String(id)) =
+            (&self.redactor, instance, &mut resource["resource_id"])
+        {
+            redactor.load_resource(name);
+            redactor.physical_id(instance, id);
+        }
         // Made anew, it would be another one than what was made with it knows.
         if let Some(instance) = instance.filter(|_| self.show_secrets)
             && resource["type"] == RANDOM_STRING

@@ -5,13 +5,11 @@ use anneal_statemachine::id::StackId;
 use serde_json::Value;
 use tonic::Status;
 
-use super::{
-    Api,
-    mask::{MASK, shows_made},
-    outputs::Showing,
-    status::refused,
+use super::{Api, mask::MASK, outputs::Showing, status::refused};
+use crate::{
+    access::disclosure::Disclosure,
+    submit::{Refused, Stored as _},
 };
-use crate::submit::{Refused, Stored as _};
 
 impl Api {
     /// `whole`: the stack that it is in.
@@ -19,6 +17,7 @@ impl Api {
         &self,
         mut whole: v1::Stack,
         asked: &v1::StackRef,
+        disclosure: Disclosure,
     ) -> Result<v1::Stack, Status> {
         let resource = asked.path.trim_end_matches('/').to_owned();
         let names = (whole.namespace.clone(), whole.name.clone());
@@ -43,17 +42,26 @@ impl Api {
         };
         let showing = Showing {
             inside: Some(&found.inside),
-            ..self.showing(id, shows_made(asked))
+            ..self.showing(id, disclosure)
         };
+        if let Some(redactor) = &showing.redactor {
+            redactor.load_resource(&format!("{}/", asked.path.trim_end_matches('/')));
+        }
         whole.description.clone_from(&found.inside.description);
         whole.outputs = showing.outputs(&found.outputs);
         whole.members = showing.outputs(&found.members);
+        if let Some(redactor) = &showing.redactor {
+            whole
+                .members
+                .iter_mut()
+                .for_each(|it| redactor.group_member(it));
+        }
         let values = showing.outputs(found.parameters.iter().map(|(value, _)| value));
         let hidden = found.parameters.iter().map(|(_, hidden)| *hidden);
         let parameters = values.into_iter().zip(hidden);
         whole.parameters = parameters
             .map(|(value, hidden)| v1::ParameterValue {
-                json: match hidden && !asked.show_secrets {
+                json: match hidden && !disclosure.shows_all() {
                     true => Value::from(MASK).to_string(),
                     false => value.json,
                 },

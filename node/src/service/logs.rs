@@ -26,7 +26,7 @@ use super::{
     status::{status, storage, unavailable},
 };
 use crate::{
-    access::permit::permitted,
+    access::disclosure::{Disclosure, authorize_read},
     execute::secrets::{masked, texts_at, texts_of},
     preview::values::{Secret, StackValues},
     replica::{Replica, Rows},
@@ -57,7 +57,7 @@ pub(super) async fn logs(
     request: Request<v1::LogsRequest>,
 ) -> Result<Response<v1::LogsReply>, Status> {
     let was_forwarded = came_from_member(&api.replica, request.metadata())?;
-    let message = permitted(request)?;
+    let (mut message, disclosure) = authorize_read(request)?;
     let stack = api.find(message.stack.as_ref()).await?;
     let found = api
         .replica
@@ -66,11 +66,32 @@ pub(super) async fn logs(
     let Some(printer) = printer else {
         return Err(nothing(&message.name, "nothing has run for it yet"));
     };
-    let here = here(api, &printer, &message).await?;
+    let instance = printer.object.instance;
+    let redactor = api.redactor(stack, disclosure);
+    if let Some(redactor) = &redactor {
+        redactor.logs_request(instance, &mut message)?;
+    }
+    // Another member sees this one as the caller, so its response is redacted here.
+    let mut reply = newest(api, &printer, &message, disclosure, was_forwarded).await?;
+    if let Some(redactor) = &redactor {
+        redactor.logs_reply(instance, &mut reply);
+    }
+    Ok(Response::new(reply))
+}
+
+/// Returns the most recent output that any host has for the resource.
+async fn newest(
+    api: &Api,
+    printer: &Printer,
+    message: &v1::LogsRequest,
+    disclosure: Disclosure,
+    was_forwarded: bool,
+) -> Result<v1::LogsReply, Status> {
+    let here = here(api, printer, message, disclosure).await?;
     // What lives on one host is nowhere else.
     if was_forwarded || (here.is_some() && printer.object.host.is_some()) {
         let nothing = || nothing(&message.name, "nothing that it has printed is kept here");
-        return here.map(Response::new).ok_or_else(nothing);
+        return here.ok_or_else(nothing);
     }
     let mut newest = here;
     let mut silent = Vec::new();
@@ -78,7 +99,7 @@ pub(super) async fn logs(
         .replica
         .read(|state| printer.object.other_members(api, state))
     {
-        match there(&api.replica, &other, &message).await {
+        match there(&api.replica, &other, message).await {
             Ok(reply) => {
                 let newer = newest
                     .as_ref()
@@ -97,7 +118,7 @@ pub(super) async fn logs(
         }
     }
     if let Some(reply) = newest {
-        return Ok(Response::new(reply));
+        return Ok(reply);
     }
     if !silent.is_empty() {
         return Err(unavailable(Unavailable {
@@ -167,6 +188,7 @@ async fn here(
     api: &Api,
     printer: &Printer,
     message: &v1::LogsRequest,
+    disclosure: Disclosure,
 ) -> Result<Option<v1::LogsReply>, Status> {
     let Some(provider) = api.registry.provider(&printer.object.type_name) else {
         return Ok(None);
@@ -185,9 +207,8 @@ async fn here(
     let Some(logs) = logs.map_err(|failure| storage(failure.message))? else {
         return Ok(None);
     };
-    let shows_secrets = message.stack.as_ref().is_some_and(|it| it.show_secrets);
     let Logs { text, end, changed } = logs;
-    let text = match shows_secrets {
+    let text = match disclosure.shows_all() {
         true => Some(text),
         false => masked_if_there(api, printer, text).map_err(storage)?,
     };

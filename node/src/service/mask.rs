@@ -1,15 +1,9 @@
 //! Hides what must not be shown. Pure; knows JSON and pointers into it.
 
-use anneal_proto::v1;
 use serde_json::Value;
 
 /// What stands where something is hidden.
 pub(crate) const MASK: &str = "******";
-
-/// Whether what is made from hidden parameters is to be shown in clear.
-pub(crate) fn shows_made(asked: &v1::StackRef) -> bool {
-    asked.show_secrets || asked.hide_values_only
-}
 
 /// Puts the mask in the place of what the pointers point to; the empty pointer is all of it.
 pub(crate) fn mask(value: &mut Value, pointers: &[String]) {

@@ -25,6 +25,7 @@ mod operations;
 mod outputs;
 mod overview;
 mod reads;
+mod redact;
 mod resource;
 mod resources;
 mod restart;

@@ -5,8 +5,12 @@ use anneal_provider::Registry;
 use anneal_statemachine::id::StackId;
 use anneal_template::{EvaluatedOutput, Inside, Through, evaluate_output};
 
-use super::mask::mask;
+use super::{
+    mask::mask,
+    redact::{MarkingLookup, Redactor},
+};
 use crate::{
+    access::disclosure::Disclosure,
     preview::values::{Secret, StackValues, present},
     replica::Replica,
 };
@@ -16,7 +20,9 @@ pub(crate) struct Showing<'a> {
     pub(crate) replica: &'a Replica,
     pub(crate) registry: &'a Registry,
     pub(crate) stack: StackId,
-    pub(crate) show_secrets: bool,
+    pub(crate) disclosure: Disclosure,
+    /// Present if the caller may see no secrets.
+    pub(crate) redactor: Option<Redactor>,
     /// The nested template whose outputs they are; none: they are the stack's own.
     pub(crate) inside: Option<&'a Inside>,
 }
@@ -72,7 +78,12 @@ impl Showing<'_> {
         };
         let evaluated = match self.evaluate(output, Secret::Any) {
             Ok(evaluated) => evaluated,
-            Err(error) => return v1::Output { error, ..shown },
+            Err(mut error) => {
+                if let Some(redactor) = &self.redactor {
+                    redactor.text(&mut error);
+                }
+                return v1::Output { error, ..shown };
+            }
         };
         if let Some(error) = self.missing(output, &evaluated) {
             return v1::Output { error, ..shown };
@@ -84,6 +95,17 @@ impl Showing<'_> {
             return v1::Output { error, ..shown };
         }
         let sensitive = !evaluated.sensitive.is_empty();
+        if let Some(redactor) = &self.redactor {
+            let mut value = evaluated.value;
+            mask(&mut value, &evaluated.sensitive);
+            let is_masked = redactor.value(&mut value) || sensitive;
+            return v1::Output {
+                json: value.to_string(),
+                sensitive: is_masked,
+                hidden: is_masked,
+                ..shown
+            };
+        }
         let hidden = match sensitive.then(|| self.evaluate(output, Secret::Hidden)) {
             None => Vec::new(),
             Some(Ok(again)) if again.value == evaluated.value => again.sensitive,
@@ -91,7 +113,7 @@ impl Showing<'_> {
             Some(_) => vec![String::new()],
         };
         let mut value = evaluated.value;
-        if !self.show_secrets {
+        if !self.disclosure.shows_derived() {
             mask(&mut value, &hidden);
         }
         v1::Output {
@@ -108,6 +130,10 @@ impl Showing<'_> {
             registry: self.registry,
             stack: self.stack,
             secret,
+        };
+        let values = MarkingLookup {
+            redactor: self.redactor.as_ref(),
+            values: &values,
         };
         let evaluated = match self.inside {
             None => evaluate_output(&output.body, &values),

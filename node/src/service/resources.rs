@@ -14,9 +14,7 @@ use super::{
     Api,
     filter::Filter,
     forward::{Place, place},
-    logs,
-    mask::shows_made,
-    operations,
+    logs, operations,
     reads::again_if_changed,
     resource::{Detail, Seen, see},
     restart,
@@ -26,7 +24,10 @@ use super::{
     token::{self, ResourcePage},
 };
 use crate::{
-    access::permit::permitted,
+    access::{
+        disclosure::{Disclosure, authorize_read},
+        permit::permitted,
+    },
     preview::preview_import,
     submit::{Refused, imports},
 };
@@ -73,53 +74,23 @@ impl Resources for Api {
         &self,
         request: Request<v1::ListResourcesRequest>,
     ) -> Result<Response<v1::ListResourcesReply>, Status> {
-        let message = permitted(request)?;
+        let (message, disclosure) = authorize_read(request)?;
         let stack = self.find(message.stack.as_ref()).await?;
-        let detail = Detail {
-            edges: !message.brief,
-            attributes: !message.brief && !message.no_attributes,
-            show_secrets: message.stack.as_ref().is_some_and(shows_made),
-            now_ms: self.replica.state_ms_now(),
-        };
-        if let Some(path) = &message.path {
-            let page = again_if_changed(|| async { self.level(stack, path, &message, detail) });
-            return page.await.map(Response::new);
+        let mut page = self.resource_page(stack, &message, disclosure).await?;
+        if let Some(redactor) = self.redactor(stack, disclosure) {
+            page.resources
+                .iter_mut()
+                .for_each(|it| redactor.resource(it));
         }
-        let filter = Filter::of(&message)?;
-        let start = token::read::<1>(&message.page_token)?;
-        let mut after = start.map(|[after]| Text::from(after));
-        let mut page = ResourcePage::new(message.page_size);
-        loop {
-            // Only the rows of the same moment tell which ids are secret.
-            let last = self.replica.read_then(
-                |state| next_ones(state, (stack, after.as_ref()), &filter, detail),
-                |(found, last), rows| {
-                    for seen in found {
-                        let resource =
-                            seen.complete(&self.replica, rows, &self.registry, detail)?;
-                        let name = resource.name.clone();
-                        if !page.has_room_after(resource, &name) {
-                            return Ok(None);
-                        }
-                    }
-                    Ok::<_, std::io::Error>(last)
-                },
-            );
-            after = last.map_err(storage)?;
-            if after.is_none() {
-                return Ok(Response::new(page.reply));
-            }
-            // A search through a million must not keep other calls from this thread.
-            tokio::task::yield_now().await;
-        }
+        Ok(Response::new(page))
     }
 
     async fn show(
         &self,
         request: Request<v1::ResourceRef>,
     ) -> Result<Response<v1::Resource>, Status> {
-        let message = permitted(request)?;
-        let shown = again_if_changed(|| self.show_resource(&message));
+        let (message, disclosure) = authorize_read(request)?;
+        let shown = again_if_changed(|| self.show_resource(&message, disclosure));
         shown.await.map(Response::new)
     }
 
@@ -252,6 +223,51 @@ impl Resources for Api {
 }
 
 impl Api {
+    async fn resource_page(
+        &self,
+        stack: StackId,
+        message: &v1::ListResourcesRequest,
+        disclosure: Disclosure,
+    ) -> Result<v1::ListResourcesReply, Status> {
+        let detail = Detail {
+            edges: !message.brief,
+            attributes: !message.brief && !message.no_attributes,
+            show_secrets: disclosure.shows_derived(),
+            now_ms: self.replica.state_ms_now(),
+        };
+        if let Some(path) = &message.path {
+            let page = again_if_changed(|| async { self.level(stack, path, message, detail) });
+            return page.await;
+        }
+        let filter = Filter::of(message)?;
+        let start = token::read::<1>(&message.page_token)?;
+        let mut after = start.map(|[after]| Text::from(after));
+        let mut page = ResourcePage::new(message.page_size);
+        loop {
+            // Only the rows of the same moment tell which ids are secret.
+            let last = self.replica.read_then(
+                |state| next_ones(state, (stack, after.as_ref()), &filter, detail),
+                |(found, last), rows| {
+                    for seen in found {
+                        let resource =
+                            seen.complete(&self.replica, rows, &self.registry, detail)?;
+                        let name = resource.name.clone();
+                        if !page.has_room_after(resource, &name) {
+                            return Ok(None);
+                        }
+                    }
+                    Ok::<_, std::io::Error>(last)
+                },
+            );
+            after = last.map_err(storage)?;
+            if after.is_none() {
+                return Ok(page.reply);
+            }
+            // A search through a million must not keep other calls from this thread.
+            tokio::task::yield_now().await;
+        }
+    }
+
     /// The physical id that a verdict means: the given one, or the one that is known already.
     fn physical_id(
         &self,

@@ -7,7 +7,6 @@ use tonic::Status;
 use super::{
     Api,
     explain::no_resource,
-    mask::shows_made,
     object::Object,
     operations,
     resource::{self, Detail, Seen, declared_only},
@@ -16,6 +15,7 @@ use super::{
     status::{refused, status, storage},
 };
 use crate::{
+    access::disclosure::Disclosure,
     preview::{
         given_properties,
         values::{Secret, StackValues},
@@ -24,7 +24,11 @@ use crate::{
 };
 
 impl Api {
-    pub(super) async fn show_stack(&self, message: &v1::StackRef) -> Result<v1::Stack, Status> {
+    pub(super) async fn show_stack(
+        &self,
+        message: &v1::StackRef,
+        disclosure: Disclosure,
+    ) -> Result<v1::Stack, Status> {
         let gone = |missing: Status| operations::gone_stack(self, message).ok_or(missing);
         let id = match self.find(Some(message)).await {
             Ok(id) => id,
@@ -39,10 +43,10 @@ impl Api {
             return gone(no_stack(&message.name));
         };
         if !message.path.is_empty() {
-            return self.show_inside(seen.stack, message).await;
+            return self.show_inside(seen.stack, message, disclosure).await;
         }
-        let showing = self.showing(id, shows_made(message));
-        let parameters = parameters(&showing, (seen.head, values), message.show_secrets);
+        let showing = self.showing(id, disclosure);
+        let parameters = parameters(&showing, (seen.head, values));
         Ok(v1::Stack {
             parameters: parameters.map_err(refused)?,
             ..complete(seen, &showing).map_err(refused)?
@@ -52,9 +56,9 @@ impl Api {
     pub(super) async fn show_outputs(
         &self,
         message: &v1::OutputsRequest,
+        disclosure: Disclosure,
     ) -> Result<v1::OutputsReply, Status> {
         let id = self.find(message.stack.as_ref()).await?;
-        let show_secrets = message.stack.as_ref().is_some_and(shows_made);
         let head = self.replica.read(|state| Some(state.stack(id)?.row.head));
         let head = head.ok_or_else(Refused::stack_changed).map_err(refused)?;
         let outputs = match head {
@@ -69,7 +73,7 @@ impl Api {
             let text = format!("there is no output {name}");
             return Err(status(tonic::Code::NotFound, "output_not_found", &text));
         }
-        let showing = self.showing(id, show_secrets);
+        let showing = self.showing(id, disclosure);
         let wanted = |name: &String| message.names.is_empty() || message.names.contains(name);
         let outputs = showing.outputs(outputs.iter().filter(|output| wanted(&output.name)));
         Ok(v1::OutputsReply { outputs })
@@ -78,12 +82,13 @@ impl Api {
     pub(super) async fn show_resource(
         &self,
         message: &v1::ResourceRef,
+        disclosure: Disclosure,
     ) -> Result<v1::Resource, Status> {
         let stack = self.find(message.stack.as_ref()).await?;
         let detail = Detail {
             edges: true,
             attributes: true,
-            show_secrets: message.stack.as_ref().is_some_and(shows_made),
+            show_secrets: disclosure.shows_derived(),
             now_ms: self.replica.state_ms_now(),
         };
         let resource = self.replica.read_then(
@@ -112,6 +117,9 @@ impl Api {
         if message.properties {
             let properties = self.properties_of(stack, message).map_err(refused)?;
             resource.properties_json = properties.unwrap_or_default();
+        }
+        if let Some(redactor) = self.redactor(stack, disclosure) {
+            redactor.resource(&mut resource);
         }
         Ok(resource)
     }

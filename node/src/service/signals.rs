@@ -19,15 +19,18 @@ use super::{
     Api,
     explain::no_resource,
     forward::{Place, place},
-    mask::shows_made,
-    outputs::Showing,
     reads::{again_if_changed, begin},
     stacks::{asked, on_leader},
     status::{refused, status, storage},
     submissions::changed,
 };
 use crate::{
-    access::permit::{Permit, permitted, refused as not_allowed},
+    access::{
+        asked::{self, Asking},
+        disclosure::{Disclosure, authorize_read},
+        line::Line,
+        permit::{Permit, refused as not_allowed},
+    },
     execute::values::canonical,
     submit::{Refused, metadata, namespace, request_id},
 };
@@ -143,53 +146,12 @@ impl Signals for Api {
         &self,
         request: Request<v1::SignalRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        if request.get_ref().token.is_empty() {
-            Permit::of(&request)?.check_role(&request.get_ref().namespace)?;
+        if asked::by().is_some() {
+            return self.signal(request).await;
         }
-        let mut message = on_leader!(self, request, SignalsClient, send);
-        // Where several servers have one token, what follows it says which one signals.
-        if let Some((token, id)) = message.token.split_once('.') {
-            (message.token, message.id) = (token.to_owned(), id.to_owned());
-        }
-        let (id, body) = read(&message)?;
-        let request = match &*message.request_id {
-            "" => RequestId(*uuid::Uuid::now_v7().as_bytes()),
-            given => request_id(given).map_err(refused)?,
-        };
-        self.submitter.make_sure().await.map_err(refused)?;
-        let found = self.signalled(
-            &message.token,
-            &message.namespace,
-            &message.stack,
-            &message.name,
-        )?;
-        let schema = self.registry.schema(&found.type_name);
-        if schema.is_some_and(|schema| !schema.takes_signals) {
-            let (name, type_name) = (&found.resource, &found.type_name);
-            return Err(status(
-                Code::FailedPrecondition,
-                "takes_no_signals",
-                &format!("resource {name} is of type {type_name}, which takes no signals"),
-            ));
-        }
-        // To a policy each signal is one more, for as long as it is there. So many are kept until they are heard.
-        let id = match *found.type_name == *SCALING_POLICY {
-            true => Some(Text::from(drawn(&request).to_string())),
-            false => id,
-        };
-        let signal = CommandKind::Signal {
-            request,
-            instance: found.instance,
-            id,
-            body,
-        };
-        let committed = self.submitter.commit_accepted(signal).await;
-        Ok(Response::new(v1::ChangeReply {
-            stack_id: found.stack.0,
-            revision: found.revision.0,
-            changed: true,
-            index: committed.map_err(refused)?.index,
-        }))
+        // The caller has no identity for the audit log other than the token that it presents.
+        let holder = Asking::signal_token(request.extensions().get::<Line>());
+        asked::answer(holder, self.signal(request)).await
     }
 
     async fn metadata(
@@ -200,7 +162,7 @@ impl Signals for Api {
         if request.get_ref().token.is_empty() {
             Permit::of(&request)?.check_role(&stack.namespace)?;
         }
-        let message = permitted(request)?;
+        let (message, disclosure) = authorize_read(request)?;
         begin(&self.replica, stack.local).await?;
         let (stack, resource, instance) = match &*message.token {
             "" => {
@@ -214,8 +176,12 @@ impl Signals for Api {
                 (found.stack, found.resource, Some(found.instance))
             }
         };
-        let in_clear = !message.token.is_empty() || message.stack.as_ref().is_some_and(shows_made);
-        let declared = again_if_changed(|| async { self.declared(stack, &resource, in_clear) });
+        // A resource's token entitles its holder to the secrets in that resource's metadata.
+        let disclosure = match message.token.is_empty() {
+            true => disclosure,
+            false => Disclosure::Derived,
+        };
+        let declared = again_if_changed(|| async { self.declared(stack, &resource, disclosure) });
         let mut told = declared.await?;
         let Some(instance) = instance else {
             return Ok(Response::new(v1::MetadataReply {
@@ -267,6 +233,60 @@ impl Signals for Api {
 }
 
 impl Api {
+    /// Authorizes a signal by role or by token, and commits it.
+    async fn signal(
+        &self,
+        request: Request<v1::SignalRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        if request.get_ref().token.is_empty() {
+            Permit::of(&request)?.check_role(&request.get_ref().namespace)?;
+        }
+        let mut message = on_leader!(self, request, SignalsClient, send);
+        // Where several servers have one token, what follows it says which one signals.
+        if let Some((token, id)) = message.token.split_once('.') {
+            (message.token, message.id) = (token.to_owned(), id.to_owned());
+        }
+        let (id, body) = read(&message)?;
+        let request = match &*message.request_id {
+            "" => RequestId(*uuid::Uuid::now_v7().as_bytes()),
+            given => request_id(given).map_err(refused)?,
+        };
+        self.submitter.make_sure().await.map_err(refused)?;
+        let found = self.signalled(
+            &message.token,
+            &message.namespace,
+            &message.stack,
+            &message.name,
+        )?;
+        let schema = self.registry.schema(&found.type_name);
+        if schema.is_some_and(|schema| !schema.takes_signals) {
+            let (name, type_name) = (&found.resource, &found.type_name);
+            return Err(status(
+                Code::FailedPrecondition,
+                "takes_no_signals",
+                &format!("resource {name} is of type {type_name}, which takes no signals"),
+            ));
+        }
+        // To a policy each signal is one more, for as long as it is there. So many are kept until they are heard.
+        let id = match *found.type_name == *SCALING_POLICY {
+            true => Some(Text::from(drawn(&request).to_string())),
+            false => id,
+        };
+        let signal = CommandKind::Signal {
+            request,
+            instance: found.instance,
+            id,
+            body,
+        };
+        let committed = self.submitter.commit_accepted(signal).await;
+        Ok(Response::new(v1::ChangeReply {
+            stack_id: found.stack.0,
+            revision: found.revision.0,
+            changed: true,
+            index: committed.map_err(refused)?.index,
+        }))
+    }
+
     /// The instance of a resource, if there is one yet.
     fn current(&self, stack: StackId, name: &str) -> Result<Option<InstanceId>, Status> {
         let found = self.replica.read(|state| {
@@ -284,20 +304,13 @@ impl Api {
         &self,
         stack: StackId,
         resource: &Text,
-        show_secrets: bool,
+        disclosure: Disclosure,
     ) -> Result<Map<String, Value>, Status> {
         let declared = metadata(&self.replica, stack, resource);
         let Some(output) = declared.map_err(refused)? else {
             return Ok(Map::new());
         };
-        let showing = Showing {
-            replica: &self.replica,
-            registry: &self.registry,
-            stack,
-            show_secrets,
-            inside: None,
-        };
-        let shown = showing.outputs([&output]);
+        let shown = self.showing(stack, disclosure).outputs([&output]);
         let shown = shown.first().map(|shown| serde_json::from_str(&shown.json));
         Ok(shown.and_then(Result::ok).unwrap_or_default())
     }

@@ -105,7 +105,6 @@ pub(crate) fn end_word(end: Option<End>) -> &'static str {
 pub(crate) fn parameters(
     showing: &Showing<'_>,
     (head, values): (Option<Digest>, Option<Digest>),
-    show_secrets: bool,
 ) -> Result<Vec<v1::ParameterValue>, Refused> {
     let (Some(head), Some(values)) = (head, values) else {
         return Ok(Vec::new());
@@ -118,7 +117,7 @@ pub(crate) fn parameters(
         .filter(|(name, _)| head["parameters"].get(name).is_some());
     let shown = declared.map(|(name, value)| v1::ParameterValue {
         name,
-        json: match value.hidden && !show_secrets {
+        json: match value.hidden && !showing.disclosure.shows_all() {
             true => serde_json::Value::from(MASK).to_string(),
             false => value.value.to_string(),
         },

@@ -21,7 +21,10 @@ use super::{
     submissions::changed,
 };
 use crate::{
-    access::permit::{Permit, permitted},
+    access::{
+        disclosure::{Disclosure, authorize_read},
+        permit::{Permit, permitted},
+    },
     observe::{Checked, NotChecked},
     preview::left_for,
     submit::{Asked, Refused, Stored as _, author, namespace, request_id},
@@ -77,12 +80,13 @@ impl Api {
         })
     }
 
-    pub(crate) fn showing(&self, stack: StackId, show_secrets: bool) -> Showing<'_> {
+    pub(crate) fn showing(&self, stack: StackId, disclosure: Disclosure) -> Showing<'_> {
         Showing {
             replica: &self.replica,
             registry: &self.registry,
             stack,
-            show_secrets,
+            disclosure,
+            redactor: self.redactor(stack, disclosure),
             inside: None,
         }
     }
@@ -317,8 +321,8 @@ impl Stacks for Api {
     }
 
     async fn show(&self, request: Request<v1::StackRef>) -> Result<Response<v1::Stack>, Status> {
-        let message = permitted(request)?;
-        let shown = again_if_changed(|| self.show_stack(&message));
+        let (message, disclosure) = authorize_read(request)?;
+        let shown = again_if_changed(|| self.show_stack(&message, disclosure));
         shown.await.map(Response::new)
     }
 
@@ -336,9 +340,9 @@ impl Stacks for Api {
         &self,
         request: Request<v1::StackRef>,
     ) -> Result<Response<Self::TemplateStream>, Status> {
-        let message = permitted(request)?;
+        let (message, disclosure) = authorize_read(request)?;
         let id = self.find(Some(&message)).await?;
-        let chunks = super::template::chunks(self.replica.clone(), id, &message);
+        let chunks = super::template::chunks(self, id, &message, disclosure);
         Ok(Response::new(Box::pin(chunks)))
     }
 
@@ -346,8 +350,8 @@ impl Stacks for Api {
         &self,
         request: Request<v1::OutputsRequest>,
     ) -> Result<Response<v1::OutputsReply>, Status> {
-        let message = permitted(request)?;
-        let shown = again_if_changed(|| self.show_outputs(&message));
+        let (message, disclosure) = authorize_read(request)?;
+        let shown = again_if_changed(|| self.show_outputs(&message, disclosure));
         shown.await.map(Response::new)
     }
 
@@ -375,21 +379,31 @@ impl Stacks for Api {
         &self,
         request: Request<v1::ExplainRequest>,
     ) -> Result<Response<v1::ExplainReply>, Status> {
-        let message = permitted(request)?;
+        let (message, disclosure) = authorize_read(request)?;
         let id = self.find(message.stack.as_ref()).await?;
-        super::explain::explain(&self.replica, id, &message.resource).map(Response::new)
+        let mut reply = super::explain::explain(&self.replica, id, &message.resource)?;
+        if let Some(redactor) = self.redactor(id, disclosure) {
+            redactor.explanation(&message.resource, &mut reply);
+        }
+        Ok(Response::new(reply))
     }
 
     async fn history(
         &self,
         request: Request<v1::HistoryRequest>,
     ) -> Result<Response<v1::HistoryReply>, Status> {
-        let message = permitted(request)?;
+        let (message, disclosure) = authorize_read(request)?;
         let id = self.find(message.stack.as_ref()).await?;
-        let page = self
+        let mut page = self
             .replica
-            .read(|state| history::page(state, id, &message));
-        page.map(Response::new)
+            .read(|state| history::page(state, id, &message))?;
+        if let Some(redactor) = self.redactor(id, disclosure) {
+            // A revision that the cluster made gives its reason in place of an author.
+            page.revisions
+                .iter_mut()
+                .for_each(|it| redactor.text(&mut it.by));
+        }
+        Ok(Response::new(page))
     }
 
     async fn suspend(
@@ -426,10 +440,9 @@ impl Stacks for Api {
         &self,
         request: Request<v1::StackRef>,
     ) -> Result<Response<Self::ExportStream>, Status> {
-        let message = permitted(request)?;
+        let (message, disclosure) = authorize_read(request)?;
         let id = self.find(Some(&message)).await?;
-        let with = (self.replica.clone(), Arc::clone(&self.registry));
-        let chunks = super::export::chunks(with, id, &message);
+        let chunks = super::export::chunks(self, id, &message, disclosure);
         Ok(Response::new(Box::pin(chunks)))
     }
 

@@ -15,10 +15,12 @@ use tokio::task::spawn_blocking;
 use tonic::Status;
 
 use super::{
-    mask::shows_made,
+    Api,
+    redact::Redactor,
     status::{refused, storage},
 };
 use crate::{
+    access::disclosure::Disclosure,
     replica::Replica,
     submit::{Refused, Stored as _, read_fragment, stored_head},
 };
@@ -28,14 +30,16 @@ const CHUNK: usize = 256 * 1024;
 
 /// The template of a stack, in chunks; the next ones are put together when those before were taken.
 pub(crate) fn chunks(
-    replica: Replica,
+    api: &Api,
     stack: StackId,
     asked: &v1::StackRef,
+    disclosure: Disclosure,
 ) -> impl Stream<Item = Result<v1::TextChunk, Status>> + Send + use<> {
     let start = Reading {
-        replica,
+        replica: api.replica.clone(),
         stack,
-        show_secrets: shows_made(asked),
+        show_secrets: disclosure.shows_derived(),
+        redactor: api.redactor(stack, disclosure),
         as_written: asked.hide_values_only,
         revision: Revision::default(),
         rendering: Step::Begin,
@@ -59,6 +63,7 @@ struct Reading {
     replica: Replica,
     stack: StackId,
     show_secrets: bool,
+    redactor: Option<Redactor>,
     /// One of CloudFormation's is wanted in its own words.
     as_written: bool,
     /// All of the text is of this one.
@@ -112,7 +117,10 @@ impl Reading {
                         self.look_further();
                         continue;
                     };
-                    let fragment = read_fragment(&self.replica.blob(desired.fragment)?)?;
+                    let mut fragment = read_fragment(&self.replica.blob(desired.fragment)?)?;
+                    if let Some(redactor) = &self.redactor {
+                        redactor.document(&mut fragment.text)?;
+                    }
                     let written = rendering.resource(&name, &fragment.text, text);
                     written.map_err(Refused::storage)?;
                 }
@@ -132,7 +140,12 @@ impl Reading {
         let (revision, head) = now.ok_or_else(Refused::stack_changed)?;
         self.revision = revision;
         let head = head.map(|digest| stored_head(&self.replica, digest));
-        let head = head.transpose()?.unwrap_or_default();
+        let mut head = head.transpose()?.unwrap_or_default();
+        if let Some(redactor) = &self.redactor {
+            redactor.scan_stack(&head, &[])?;
+            redactor.document(&mut head.template)?;
+            redactor.document(&mut head.written)?;
+        }
         if self.as_written && !head.written.is_empty() {
             text.push_str(&head.written);
             return Ok(None);

@@ -26,6 +26,7 @@ use super::{
     status::{refused, status, storage},
 };
 use crate::{
+    access::disclosure::Disclosure,
     replica::{Changes, Rows},
     submit::namespace,
 };
@@ -112,6 +113,7 @@ impl From<Status> for Over {
 pub(crate) async fn start(
     api: &Api,
     request: v1::WatchRequest,
+    disclosure: Disclosure,
 ) -> Result<ReceiverStream<Result<v1::WatchReply, Status>>, Status> {
     begin(&api.replica, false).await?;
     let within = namespace(&request.namespace).map_err(refused)?;
@@ -132,6 +134,7 @@ pub(crate) async fn start(
     let (replies, stream) = mpsc::channel(OUTBOUND);
     let mut watching = Watching {
         api: api.clone(),
+        disclosure,
         scope,
         cursor,
         names,
@@ -172,6 +175,7 @@ struct Missing {
 
 struct Watching {
     api: Api,
+    disclosure: Disclosure,
     scope: Scope,
     /// Everything up to and including this was sent.
     cursor: Place,
@@ -428,7 +432,7 @@ impl Watching {
         };
         let ended = matches!(seen.stack.status.as_str(), "converged" | "failed");
         let stack = match ended {
-            true => match complete(seen, &self.api.showing(id, false)) {
+            true => match complete(seen, &self.api.showing(id, self.disclosure)) {
                 // The change that has come between is told next.
                 Err(refusal) if refusal.is_overtaken() => return Ok(()),
                 stack => stack.map_err(refused)?,

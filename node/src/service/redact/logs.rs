@@ -1,0 +1,70 @@
+//! Redacts the output of commands and processes.
+//!
+//! A secret is only recognized when a response contains all of it. A caller who could choose where
+//! a response starts or ends could read a secret in pieces, so redacted responses always consist of
+//! whole lines, and their cursors are signed.
+
+use std::sync::LazyLock;
+
+use anneal_proto::v1;
+use anneal_statemachine::id::InstanceId;
+use tonic::Status;
+
+use super::Redactor;
+use crate::access::permit::refused;
+
+/// Signs cursors. Another member, or this one after a restart, treats them as absent and returns
+/// the end of the log again.
+static CURSOR_KEY: LazyLock<[u8; 32]> = LazyLock::new(rand::random);
+
+fn signature(instance: InstanceId, cursor: &str) -> blake3::Hash {
+    blake3::keyed_hash(&CURSOR_KEY, format!("{instance} {cursor}").as_bytes())
+}
+
+impl Redactor {
+    /// Whether `instance` may have been given a secret that is no longer known.
+    fn has_outlived_secrets(&self, instance: InstanceId) -> bool {
+        let loaded = self.loaded.borrow();
+        let predates_history = loaded.batch.horizon.is_some_and(|(_, horizon_ms)| {
+            self.replica.read(|state| {
+                // An instance that was never updated still has its original secrets.
+                let row = state.instance(instance).map(|it| it.row);
+                row.is_none_or(|row| {
+                    row.updated_s > 0 && u64::from(row.made_s) * 1000 <= horizon_ms
+                })
+            })
+        });
+        loaded.newest_generator > Some(instance) || (predates_history && loaded.secrets.len() > 0)
+    }
+
+    /// Restricts a request for the log of `instance` to whole lines after a signed cursor.
+    ///
+    /// # Errors
+    /// The log may contain a secret that has since been replaced, and so is unknown.
+    pub(in crate::service) fn logs_request(
+        &self,
+        instance: InstanceId,
+        request: &mut v1::LogsRequest,
+    ) -> Result<(), Status> {
+        self.load_resource(&request.name);
+        if self.has_outlived_secrets(instance) {
+            return Err(refused(&format!(
+                "the log of resource {} may contain a secret that has since been replaced and can \
+                 no longer be masked: reading it needs the role operator",
+                request.name
+            )));
+        }
+        let signed = request.after.rsplit_once('.').filter(|(cursor, given)| {
+            blake3::Hash::from_hex(given).is_ok_and(|given| given == signature(instance, cursor))
+        });
+        request.after = signed.map_or("", |(cursor, _)| cursor).to_owned();
+        (request.max_bytes, request.whole_lines) = (0, true);
+        Ok(())
+    }
+
+    /// Redacts the response to a request that [`Self::logs_request`] has restricted.
+    pub(in crate::service) fn logs_reply(&self, instance: InstanceId, reply: &mut v1::LogsReply) {
+        self.text(&mut reply.text);
+        reply.end = format!("{}.{}", reply.end, signature(instance, &reply.end));
+    }
+}

@@ -1,0 +1,338 @@
+//! Finds the secrets that are written into templates and environments.
+//!
+//! Works on documents as JSON and does not compile them, so it also covers templates that a
+//! condition excludes. Parameters are matched by name across all templates of a stack, which can
+//! mask a literal too many but never one too few.
+
+use std::collections::{BTreeSet, HashSet};
+
+use anneal_provider::{Nested, PropertySchema, Registry, is_hosted};
+use anneal_template::{Limits, document, folder_of, nests, path_from};
+use serde_json::{Map, Value};
+
+use super::secret_set::SecretSet;
+use crate::service::mask::MASK;
+
+/// Functions whose argument is a name rather than a value.
+const REFERENCES: [&str; 5] = ["get_param", "get_attr", "get_resource", "Ref", "Fn::GetAtt"];
+const GET_FILE: &str = "get_file";
+/// Every template contains one of these strings, as part of its version key.
+const VERSION_KEYS: [&str; 2] = ["heat_template_version", "TemplateFormatVersion"];
+/// Aliases followed from one type name. Wildcard aliases could otherwise expand forever.
+const MAX_ALIASES: usize = 64;
+
+/// Declarations collected from the documents of one stack.
+#[derive(Default)]
+pub(super) struct SourceScanner {
+    /// Parameters that any template declares.
+    declared: BTreeSet<String>,
+    /// Parameters that any template hides, and secret properties of plugin and worker types.
+    hidden: BTreeSet<String>,
+    /// Entries of `resource_registry`.
+    aliases: BTreeSet<(String, String)>,
+    /// Entries of `parameter_defaults` that are not known to be hidden yet.
+    defaults: Vec<(String, Value)>,
+    /// Files that `get_file` reads in a secret position.
+    secret_files: BTreeSet<String>,
+    scanned_files: HashSet<(String, blake3::Hash)>,
+}
+
+/// One pass that replaces the secrets in documents and adds them to `secrets`.
+pub(super) struct Masking<'a> {
+    pub(super) scanner: &'a mut SourceScanner,
+    pub(super) secrets: &'a mut SecretSet,
+    pub(super) registry: &'a Registry,
+    /// The directory that `get_file` paths are relative to.
+    pub(super) folder: &'a str,
+}
+
+/// Parses `text` if it is a template. `Some(Err(_))` means that it could not be inspected.
+pub(super) fn parse_template(text: &str) -> Option<Result<Value, String>> {
+    let has_version = VERSION_KEYS.iter().any(|key| text.contains(key));
+    let parsed = has_version.then(|| document(text, &Limits::default()))?;
+    matches!(parsed, Ok(Value::Object(_)) | Err(_)).then_some(parsed)
+}
+
+/// Whether `key` is the HOT key `hot`, or CloudFormation's capitalized spelling of it.
+fn is_key(key: &str, hot: &str) -> bool {
+    key.eq_ignore_ascii_case(hot)
+}
+
+fn is_hidden(declaration: &Value) -> bool {
+    let flag = declaration.get("hidden").or(declaration.get("NoEcho"));
+    flag.is_some_and(|flag| match flag {
+        Value::Null | Value::Bool(false) => false,
+        Value::String(text) => !text.eq_ignore_ascii_case("false"),
+        _ => true,
+    })
+}
+
+fn is_reference(entries: &Map<String, Value>) -> bool {
+    entries.len() == 1 && REFERENCES.iter().any(|name| entries.contains_key(*name))
+}
+
+fn add_secret_keys(properties: &[PropertySchema], keys: &mut BTreeSet<String>) {
+    for property in properties {
+        if property.secret {
+            keys.insert(property.name.clone());
+        } else if let Some(Nested::Keys(inner) | Nested::ListOfKeys(inner)) = &property.nested {
+            add_secret_keys(inner, keys);
+        }
+    }
+}
+
+impl SourceScanner {
+    /// Records the parameters that `value` and its inline templates declare.
+    pub(super) fn add_declarations(&mut self, value: &Value) {
+        match value {
+            Value::Array(items) => items.iter().for_each(|item| self.add_declarations(item)),
+            Value::Object(entries) => {
+                for (key, inner) in entries {
+                    let parameters = inner.as_object().filter(|_| is_key(key, "parameters"));
+                    for (name, declaration) in parameters.into_iter().flatten() {
+                        self.declared.insert(name.clone());
+                        if is_hidden(declaration) {
+                            self.hidden.insert(name.clone());
+                        }
+                    }
+                    self.add_declarations(inner);
+                }
+            }
+            Value::String(text) => {
+                if let Some(Ok(inline)) = parse_template(text) {
+                    self.add_declarations(&inline);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Records the aliases and parameter defaults of an environment.
+    pub(super) fn add_environment(&mut self, environment: &Value) {
+        self.add_aliases(&environment["resource_registry"]);
+        let defaults = environment["parameter_defaults"].as_object();
+        self.defaults.extend(defaults.cloned().unwrap_or_default());
+    }
+
+    fn add_aliases(&mut self, registry: &Value) {
+        for (name, target) in registry.as_object().into_iter().flatten() {
+            match target.as_str() {
+                Some(target) => _ = self.aliases.insert((name.clone(), target.to_owned())),
+                None => self.add_aliases(target),
+            }
+        }
+    }
+
+    /// Treats `name` as a secret property of every type whose schema is not built in.
+    pub(super) fn add_secret_property(&mut self, name: &str) {
+        self.hidden.insert(name.to_owned());
+    }
+
+    /// Whether some template declares the parameter `name` and no template hides it.
+    pub(super) fn is_public_parameter(&self, name: &str) -> bool {
+        self.declared.contains(name) && !self.hidden.contains(name)
+    }
+
+    pub(super) fn is_secret_file(&self, path: &str) -> bool {
+        self.secret_files.contains(path)
+    }
+
+    /// Returns `type_name` and every type that `resource_registry` could map it to.
+    fn resolve(&self, type_name: &str) -> Vec<String> {
+        let mut types = vec![type_name.to_owned()];
+        for index in 0..MAX_ALIASES {
+            let Some(name) = types.get(index).cloned() else {
+                break;
+            };
+            for (from, to) in &self.aliases {
+                let target = match from.strip_suffix('*') {
+                    Some(prefix) => name.strip_prefix(prefix).map(|rest| to.replace('*', rest)),
+                    None => (*from == name).then(|| to.clone()),
+                };
+                let target = target.filter(|target| !types.contains(target));
+                types.extend(target);
+            }
+        }
+        types
+    }
+}
+
+impl Masking<'_> {
+    /// Collects the secrets of a stored document and of the files that it includes.
+    pub(super) fn scan(&mut self, mut source: Value, files: &[(&str, &[u8])]) {
+        self.scanner.add_declarations(&source);
+        let mut templates = Vec::new();
+        for (path, content) in files {
+            let key = ((*path).to_owned(), blake3::hash(content));
+            if self.scanner.scanned_files.insert(key)
+                && let Some(Ok(template)) = parse_template(&String::from_utf8_lossy(content))
+            {
+                self.scanner.add_declarations(&template);
+                templates.push((*path, template));
+            }
+        }
+        self.document(&mut source);
+        for (path, mut template) in templates {
+            let mut masking = Masking {
+                scanner: &mut *self.scanner,
+                secrets: &mut *self.secrets,
+                registry: self.registry,
+                folder: folder_of(path),
+            };
+            masking.document(&mut template);
+        }
+        for (path, content) in files {
+            if self.scanner.is_secret_file(path) {
+                self.secrets.add(&String::from_utf8_lossy(content));
+            }
+        }
+        let SourceScanner {
+            defaults, hidden, ..
+        } = &mut *self.scanner;
+        for (_, value) in defaults.extract_if(.., |(name, _)| hidden.contains(name)) {
+            self.secrets.add_value(&value);
+        }
+    }
+
+    /// Masks a template, an environment or a single resource.
+    pub(super) fn document(&mut self, source: &mut Value) {
+        let providers = source.get_mut("providers").and_then(Value::as_object_mut);
+        for provider in providers.into_iter().flat_map(Map::values_mut) {
+            // Credentials can have any key, so the whole configuration is masked. Its strings are
+            // not searched for elsewhere, because most are region and project names.
+            if let Some(config) = provider.get_mut("config") {
+                self.literals(config, false);
+            }
+        }
+        self.walk(source);
+    }
+
+    /// Masks parameter declarations and resource definitions at any depth, which includes group
+    /// members and inline templates.
+    fn walk(&mut self, value: &mut Value) {
+        match value {
+            Value::Array(items) => items.iter_mut().for_each(|item| self.walk(item)),
+            Value::Object(entries) => {
+                let type_name = entries.get("type").or(entries.get("Type"));
+                let type_name = type_name.and_then(Value::as_str).map(str::to_owned);
+                for (key, inner) in entries {
+                    self.walk(inner);
+                    if is_key(key, "parameters") {
+                        self.hidden_defaults(inner);
+                    } else if let (true, Some(type_name)) = (is_key(key, "properties"), &type_name)
+                    {
+                        self.properties(type_name, inner);
+                    }
+                }
+            }
+            Value::String(text) => match parse_template(text) {
+                Some(Ok(inline)) => {
+                    let mut masked = inline.clone();
+                    self.walk(&mut masked);
+                    if masked != inline {
+                        *text = masked.to_string();
+                    }
+                }
+                Some(Err(_)) => MASK.clone_into(text),
+                None => {}
+            },
+            _ => {}
+        }
+    }
+
+    fn hidden_defaults(&mut self, parameters: &mut Value) {
+        let declarations = parameters.as_object_mut().into_iter();
+        let hidden = declarations
+            .flat_map(Map::values_mut)
+            .filter(|it| is_hidden(it));
+        for declaration in hidden.filter_map(Value::as_object_mut) {
+            declaration.retain(|key, value| {
+                if is_key(key, "default") {
+                    self.secrets.add_value(value);
+                }
+                !is_key(key, "default")
+            });
+        }
+    }
+
+    fn properties(&mut self, type_name: &str, properties: &mut Value) {
+        let (mut secret_keys, mut hidden_keys) = (BTreeSet::new(), BTreeSet::new());
+        for name in self.scanner.resolve(type_name) {
+            match self.registry.schema(&name) {
+                Some(schema) if !nests(&name) && !is_hosted(&name) => {
+                    add_secret_keys(&schema.properties, &mut secret_keys);
+                }
+                _ => hidden_keys.clone_from(&self.scanner.hidden),
+            }
+        }
+        // Secret properties such as HTTP headers also hold ordinary strings, so only the values
+        // of hidden parameters are searched for elsewhere.
+        self.keys(properties, &hidden_keys, true);
+        self.keys(properties, &secret_keys, false);
+    }
+
+    /// Masks the literals under any of `keys`, at any depth of `value`.
+    fn keys(&mut self, value: &mut Value, keys: &BTreeSet<String>, collect: bool) {
+        match value {
+            _ if keys.is_empty() => {}
+            Value::Array(items) => {
+                for item in items {
+                    self.keys(item, keys, collect);
+                }
+            }
+            // An inline template declares parameters under the same keys. `walk` handles it.
+            Value::Object(entries) if entries.contains_key(VERSION_KEYS[0]) => {}
+            Value::Object(entries) => {
+                for (key, inner) in entries {
+                    match keys.contains(key) {
+                        true => self.literals(inner, collect),
+                        false => self.keys(inner, keys, collect),
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Masks every string and number in an expression, but keeps its references.
+    fn literals(&mut self, value: &mut Value, collect: bool) {
+        match value {
+            Value::Null | Value::Bool(_) => {}
+            Value::String(_) | Value::Number(_) => {
+                if collect && *value != MASK {
+                    self.secrets.add_value(value);
+                }
+                *value = MASK.into();
+            }
+            Value::Array(items) => items.iter_mut().for_each(|it| self.literals(it, collect)),
+            Value::Object(entries) if is_reference(entries) => {}
+            Value::Object(entries) => match entries.get(GET_FILE).and_then(Value::as_str) {
+                Some(path) if entries.len() == 1 => {
+                    let paths = [path_from(self.folder, path), path.to_owned()];
+                    self.scanner.secret_files.extend(paths);
+                }
+                _ => entries
+                    .values_mut()
+                    .for_each(|it| self.literals(it, collect)),
+            },
+        }
+    }
+}
+
+/// Masks known secrets that are repeated in the values of a document, for example through a YAML
+/// anchor or in `allowed_values`. Keys, types and references are kept, so it stays a valid template.
+pub(super) fn scrub_document(secrets: &SecretSet, value: &mut Value) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(|it| scrub_document(secrets, it)),
+        Value::Object(entries) if is_reference(entries) => {}
+        Value::Object(entries) => {
+            for (key, inner) in entries {
+                let is_name = is_key(key, "type") || key == GET_FILE;
+                if !(is_name && inner.is_string()) {
+                    scrub_document(secrets, inner);
+                }
+            }
+        }
+        scalar => _ = secrets.scrub_value(scalar),
+    }
+}
