@@ -1,0 +1,459 @@
+//! Calls every RPC, over gRPC and through the endpoint of the web UI.
+
+use std::sync::LazyLock;
+
+use prost::Message as _;
+use prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor, MethodDescriptor};
+use reqwest::header::{CONTENT_TYPE, COOKIE, HeaderMap, SET_COOKIE};
+use serde_json::{Value, json};
+use tonic::{
+    Code, Request, Status,
+    codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder},
+    transport::Channel,
+};
+
+use super::{
+    Transcript,
+    fixture::{CFN_STACK, Fixture, NESTED, STACK},
+};
+
+static PROTOCOL: LazyLock<DescriptorPool> =
+    LazyLock::new(|| DescriptorPool::decode(anneal_proto::DESCRIPTORS).expect("descriptors"));
+
+/// The methods of each service that a viewer may not call.
+const DENIED: [(&str, &str); 10] = [
+    (
+        "anneal.v1.Stacks",
+        "Submit Preview Validate Delete Pause Resume Cancel Rollback Check Suspend BeginCheck \
+         Abandon TakeSnapshot RestoreSnapshot DeleteSnapshot",
+    ),
+    (
+        "anneal.v1.Resources",
+        "Retry Resolve Import PreviewImport Restart MarkHealth",
+    ),
+    ("anneal.v1.Signals", "Send Metadata ClearHook"),
+    (
+        "anneal.v1.Cluster",
+        "Promote Demote Remove TransferLeader ForgetHost Upgrade Backup ClearAlarm Drain Undrain \
+         Pause Resume",
+    ),
+    (
+        "anneal.v1.Access",
+        "CreateToken RevokeToken RevokeCertificate List",
+    ),
+    ("anneal.worker.v1.Workers", "Serve"),
+    (
+        "anneal.peer.v1.Peer",
+        "Append Vote PreVote TransferLeader InstallSnapshot ReadIndex Progress ClearAlarm",
+    ),
+    (
+        "anneal.peer.v1.Admission",
+        "Admit Enlist Identify Meet TakeBack",
+    ),
+    ("anneal.peer.v1.Programs", "Offered Send"),
+    ("anneal.engine.v1.Engines", "Register Attach"),
+];
+
+/// Returns the requests to send to a method that a viewer may call.
+fn reads(method: &str, fixture: &Fixture) -> Option<Vec<Value>> {
+    let stack = json!({ "name": STACK });
+    let stacks = vec![stack.clone(), json!({ "name": CFN_STACK })];
+    let deleted = json!({ "id": fixture.deleted_stack_id });
+    let of_stacks = stacks.iter().map(|stack| json!({ "stack": stack }));
+    let per_resource = |field: &'static str| {
+        let resources = fixture.resources.iter();
+        resources.map(move |name| json!({ "stack": { "name": STACK }, field: name }))
+    };
+    Some(match method.strip_prefix("anneal.v1.")? {
+        "Stacks.Show" => {
+            let nested = NESTED.map(|path| json!({ "name": STACK, "path": path }));
+            stacks.into_iter().chain(nested).chain([deleted]).collect()
+        }
+        "Stacks.Template" | "Stacks.Graph" | "Stacks.Overview" | "Stacks.Snapshots" => stacks,
+        "Stacks.Export" => {
+            let revisions = [1, 2].map(|it| json!({ "name": STACK, "revision": it }));
+            stacks.into_iter().chain(revisions).collect()
+        }
+        "Stacks.Outputs" | "Stacks.History" => of_stacks.collect(),
+        "Stacks.Explain" => of_stacks.chain(per_resource("resource")).collect(),
+        "Resources.List" => {
+            let levels = NESTED.iter().chain(&[""]);
+            let levels = levels.map(|path| json!({ "stack": stack, "path": path }));
+            of_stacks.chain(levels).collect()
+        }
+        "Resources.Show" => per_resource("name").collect(),
+        "Resources.Logs" => ["printer", "nested/printer", "nested/failing"]
+            .map(|name| json!({ "stack": stack, "name": name }))
+            .into(),
+        "Events.List" => of_stacks
+            .chain([json!({ "stack": deleted })])
+            .chain(["wait", "nested/failing"].map(|it| json!({ "stack": stack, "resource": it })))
+            .collect(),
+        "Events.Watch" => vec![json!({ "stack": STACK }), json!({})],
+        "Stacks.List" | "Cluster.Members" | "Cluster.Status" | "Cluster.Engines"
+        | "Cluster.Providers" | "Cluster.Audit" | "Cluster.Activity" | "Access.WhoAmI"
+        | "Access.SignIn" => vec![json!({})],
+        _ => return None,
+    })
+}
+
+/// Returns the JSON pointers of the boolean fields of a request, including those of its stack.
+fn flags(message: &MessageDescriptor) -> Vec<String> {
+    let mut found = Vec::new();
+    for field in message.fields().filter(|field| !field.is_list()) {
+        match field.kind() {
+            Kind::Bool => found.push(format!("/{}", field.name())),
+            Kind::Message(inner) => {
+                found.extend(
+                    flags(&inner)
+                        .iter()
+                        .map(|it| format!("/{}{it}", field.name())),
+                );
+            }
+            _ => {}
+        }
+    }
+    found
+}
+
+/// Returns `request` without flags, with each flag alone, and with all but `show_secrets`.
+fn with_flags(method: &MethodDescriptor, request: &Value) -> Vec<Value> {
+    let with = |flags: &[String]| {
+        let mut request = request.clone();
+        for flag in flags {
+            let steps = flag.split('/').skip(1);
+            *steps.fold(&mut request, |value, step| &mut value[step]) = true.into();
+        }
+        request
+    };
+    let mut flags = flags(&method.input());
+    let mut requests = vec![with(&[])];
+    requests.extend(flags.chunks(1).map(with));
+    flags.retain(|flag| !flag.ends_with("show_secrets"));
+    requests.push(with(&flags));
+    requests
+}
+
+fn asks_for_secrets(request: &Value) -> bool {
+    request["show_secrets"] == true || request["stack"]["show_secrets"] == true
+}
+
+/// Returns a request that is empty except for the part that names its namespace.
+fn minimal_request(method: &MethodDescriptor) -> Value {
+    let is_message = |name: &&str| {
+        let field = method.input().get_field_by_name(name);
+        field.is_some_and(|field| field.kind().as_message().is_some())
+    };
+    let parts = ["header", "stack"].into_iter().filter(is_message);
+    Value::Object(parts.map(|name| (name.to_owned(), json!({}))).collect())
+}
+
+fn methods() -> Vec<MethodDescriptor> {
+    let services = PROTOCOL.services();
+    services
+        .flat_map(|it| it.methods().collect::<Vec<_>>())
+        .collect()
+}
+
+fn method(name: &str) -> MethodDescriptor {
+    let found = methods().into_iter().find(|it| it.full_name() == name);
+    found.expect("a method")
+}
+
+/// Calls every method and checks that it succeeds or is denied, as listed above.
+pub(super) async fn call_all_as_viewer(
+    transport: &Transport,
+    fixture: &Fixture,
+    transcript: &mut Transcript,
+) {
+    let is_browser = matches!(transport, Transport::Browser { .. });
+    for method in methods() {
+        let (name, service) = (method.full_name(), method.parent_service());
+        let Some(requests) = reads(name, fixture) else {
+            let is_listed = DENIED.iter().any(|(of, methods)| {
+                *of == service.full_name() && methods.split(' ').any(|it| it == method.name())
+            });
+            assert!(
+                is_listed,
+                "{name} is not covered: add it to `reads` or `DENIED`"
+            );
+            let expected = match is_browser && service.package_name() != "anneal.v1" {
+                true => Code::Unimplemented,
+                false => Code::PermissionDenied,
+            };
+            transport
+                .expect(&method, &minimal_request(&method), expected, transcript)
+                .await;
+            continue;
+        };
+        // A browser session cannot start another one.
+        let is_denied = is_browser && method.name() == "SignIn";
+        for request in requests.iter().flat_map(|it| with_flags(&method, it)) {
+            let expected = match is_denied || asks_for_secrets(&request) {
+                true => Code::PermissionDenied,
+                false => Code::Ok,
+            };
+            transport
+                .expect(&method, &request, expected, transcript)
+                .await;
+        }
+    }
+    // This log contains a random string that no longer exists. Whatever the response is, it must
+    // not contain that string.
+    let request = json!({ "stack": { "name": STACK }, "name": "rotated_printer" });
+    let response = transport
+        .call(&method("anneal.v1.Resources.Logs"), &request)
+        .await;
+    transcript.record(format!("Resources.Logs {request}"), format!("{response:?}"));
+}
+
+/// Makes the viewer's requests with `show_secrets`, which must reveal every secret.
+pub(super) async fn read_all_as_operator(
+    transport: &Transport,
+    fixture: &Fixture,
+    transcript: &mut Transcript,
+) {
+    for method in methods() {
+        let requests = reads(method.full_name(), fixture).unwrap_or_default();
+        let requests = requests.iter().flat_map(|it| with_flags(&method, it));
+        for request in requests.filter(asks_for_secrets) {
+            transport
+                .expect(&method, &request, Code::Ok, transcript)
+                .await;
+        }
+    }
+    let request =
+        json!({ "stack": { "name": STACK, "show_secrets": true }, "name": "rotated_printer" });
+    let logs = method("anneal.v1.Resources.Logs");
+    transport
+        .expect(&logs, &request, Code::Ok, transcript)
+        .await;
+}
+
+/// Reads a log with small limits and with cursors that point into its lines, and records the
+/// pieces joined together.
+pub(super) async fn read_logs_in_pieces(transport: &Transport, transcript: &mut Transcript) {
+    /// Shorter than any secret, so that a server that honours it cannot recognize one.
+    const PIECE_BYTES: usize = 3;
+    let logs = method("anneal.v1.Resources.Logs");
+    let read = async |after: &str, max_bytes: usize| {
+        let request = json!({
+            "stack": { "name": STACK }, "name": "printer", "after": after, "max_bytes": max_bytes,
+        });
+        let (messages, status) = transport.call(&logs, &request).await;
+        assert_eq!(status.code(), Code::Ok, "{status}");
+        messages[0]
+            .transcode_to::<anneal_client::v1::LogsReply>()
+            .expect("a reply")
+    };
+    let whole = read("", 0).await;
+    assert!(whole.text.contains("PUBLIC-log"), "{}", whole.text);
+    assert_eq!(
+        read(&whole.end, 0).await.text,
+        "",
+        "a cursor skips what was read"
+    );
+
+    // A cursor starts with `FILE.OFFSET.`.
+    let mut parts: Vec<String> = whole.end.split('.').map(str::to_owned).collect();
+    let length: usize = parts[1].parse().expect("an offset");
+    let mut joined = String::new();
+    for offset in (0..length).step_by(PIECE_BYTES) {
+        parts[1] = offset.to_string();
+        joined += &read(&parts.join("."), PIECE_BYTES).await.text;
+    }
+    transcript.record("Resources.Logs in pieces".to_owned(), joined);
+}
+
+/// A way to call RPCs as one caller.
+pub(super) enum Transport {
+    Grpc {
+        channel: Channel,
+        token: String,
+    },
+    Browser {
+        client: reqwest::Client,
+        url: String,
+    },
+}
+
+impl Transport {
+    pub(super) async fn grpc(fixture: &Fixture, token: &str) -> Self {
+        let endpoint = Channel::from_shared(fixture.url("")).expect("a URL");
+        Self::Grpc {
+            channel: endpoint.connect().await.expect("a connection"),
+            token: token.to_owned(),
+        }
+    }
+
+    /// Signs in as the web UI does.
+    pub(super) async fn browser(fixture: &Fixture, token: &str) -> Self {
+        let request = reqwest::Client::new().post(fixture.url("/ui/session"));
+        let request = request.header(CONTENT_TYPE, "application/json");
+        let request = request.body(json!({ "token": token }).to_string());
+        let response = request.send().await.expect("a session");
+        let cookie = response.headers()[SET_COOKIE].to_str().expect("a cookie");
+        let cookie = cookie.split(';').next().unwrap_or_default();
+        let mut headers = HeaderMap::new();
+        headers.insert(COOKIE, cookie.parse().expect("a header"));
+        let session: Value =
+            serde_json::from_str(&response.text().await.expect("a body")).expect("JSON");
+        let key = session["key"].as_str().expect("a key");
+        headers.insert("x-anneal-key", key.parse().expect("a header"));
+        headers.insert(
+            CONTENT_TYPE,
+            "application/x-ndjson".parse().expect("a header"),
+        );
+        let client = reqwest::Client::builder().default_headers(headers).build();
+        Self::Browser {
+            client: client.expect("a client"),
+            url: fixture.url("/ui/call"),
+        }
+    }
+
+    /// Makes a call, checks its status, and records the response.
+    async fn expect(
+        &self,
+        method: &MethodDescriptor,
+        request: &Value,
+        expected: Code,
+        transcript: &mut Transcript,
+    ) {
+        let described = format!("{} {request}", method.full_name());
+        let (messages, status) = self.call(method, request).await;
+        assert_eq!(status.code(), expected, "{described}: {status}");
+        assert_eq!(messages.is_empty(), expected != Code::Ok, "{described}");
+        // The wire format contains strings and bytes verbatim.
+        let mut response: Vec<u8> = messages.iter().flat_map(|it| it.encode_to_vec()).collect();
+        response.extend([status.message().as_bytes(), status.details()].concat());
+        transcript.record(described, String::from_utf8_lossy(&response).into_owned());
+    }
+
+    async fn call(
+        &self,
+        method: &MethodDescriptor,
+        request: &Value,
+    ) -> (Vec<DynamicMessage>, Status) {
+        let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
+        let mut messages = Vec::new();
+        // Keeps a message, and returns whether a stream that never ends has caught up.
+        let mut receive = |message: DynamicMessage| {
+            let has_caught_up = match method.name() {
+                "Watch" if request["with_stack"] == true && request["stack"] == STACK => {
+                    message.has_field_by_name("stack")
+                }
+                "Watch" => message.has_field_by_name("progress"),
+                name => name == "Overview",
+            };
+            messages.push(message);
+            has_caught_up
+        };
+        let result = match self {
+            Self::Grpc { channel, token } => {
+                call_grpc(channel, token, (method, &path), request, &mut receive).await
+            }
+            Self::Browser { client, url } => {
+                let call = client
+                    .post(format!("{url}{path}"))
+                    .body(request.to_string());
+                call_ui(call, method, &mut receive).await
+            }
+        };
+        (messages, result.err().unwrap_or_else(|| Status::ok("")))
+    }
+}
+
+async fn call_grpc(
+    channel: &Channel,
+    token: &str,
+    (method, path): (&MethodDescriptor, &str),
+    request: &Value,
+    receive: &mut impl FnMut(DynamicMessage) -> bool,
+) -> Result<(), Status> {
+    let message = DynamicMessage::deserialize(method.input(), request).expect("a valid request");
+    let mut request = Request::new(futures_util::stream::iter([message]));
+    let authorization = format!("Bearer {token}").parse().expect("a header");
+    request
+        .metadata_mut()
+        .insert("authorization", authorization);
+    let mut client = tonic::client::Grpc::new(channel.clone());
+    client.ready().await.expect("a connection");
+    let (path, codec) = (path.parse().expect("a path"), DynamicCodec(method.output()));
+    let mut stream = client.streaming(request, path, codec).await?.into_inner();
+    while let Some(message) = stream.message().await? {
+        if receive(message) {
+            break;
+        }
+    }
+    Ok(())
+}
+
+async fn call_ui(
+    call: reqwest::RequestBuilder,
+    method: &MethodDescriptor,
+    receive: &mut impl FnMut(DynamicMessage) -> bool,
+) -> Result<(), Status> {
+    let mut response = call.send().await.expect("a response");
+    let mut buffer = Vec::new();
+    loop {
+        let Some(newline) = buffer.iter().position(|byte| *byte == b'\n') else {
+            let chunk = response.chunk().await.expect("a readable body");
+            buffer.extend_from_slice(&chunk.expect("a response ends with a status"));
+            continue;
+        };
+        let line: Vec<u8> = buffer.drain(..=newline).collect();
+        let line: Value = serde_json::from_slice(&line).expect("JSON");
+        if let Some(end) = line.get("end") {
+            let code = end["code"].as_i64().and_then(|it| it.try_into().ok());
+            return Err(Status::new(
+                Code::from_i32(code.expect("a code")),
+                end.to_string(),
+            ));
+        }
+        let message = DynamicMessage::deserialize(method.output(), &line["message"]);
+        if receive(message.expect("a valid response")) {
+            return Ok(());
+        }
+    }
+}
+
+/// Encodes any request, and decodes responses of the given type.
+#[derive(Clone)]
+struct DynamicCodec(MessageDescriptor);
+
+impl Codec for DynamicCodec {
+    type Encode = DynamicMessage;
+    type Decode = DynamicMessage;
+    type Encoder = Self;
+    type Decoder = Self;
+
+    fn encoder(&mut self) -> Self {
+        self.clone()
+    }
+
+    fn decoder(&mut self) -> Self {
+        self.clone()
+    }
+}
+
+impl Encoder for DynamicCodec {
+    type Item = DynamicMessage;
+    type Error = Status;
+
+    fn encode(&mut self, item: DynamicMessage, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        item.encode(buffer)
+            .map_err(|error| Status::internal(error.to_string()))
+    }
+}
+
+impl Decoder for DynamicCodec {
+    type Item = DynamicMessage;
+    type Error = Status;
+
+    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<DynamicMessage>, Status> {
+        let message = DynamicMessage::decode(self.0.clone(), buffer);
+        message
+            .map(Some)
+            .map_err(|error| Status::internal(error.to_string()))
+    }
+}
