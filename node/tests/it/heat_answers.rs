@@ -73,7 +73,7 @@ async fn id_of(world: &World, path: &str, resource: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_the_value_of_a_hidden_parameter_is_masked() {
+async fn operators_see_values_computed_from_hidden_parameters_and_viewers_do_not() {
     let world = World::new().await;
     let template = json!({
         "heat_template_version": "2021-04-16",
@@ -100,7 +100,7 @@ async fn only_the_value_of_a_hidden_parameter_is_masked() {
     made.await.unwrap();
     let get = format!("GET {path}");
     let (_, seen) = call_as(&world, token.text(), &get, Value::Null).await;
-    assert_eq!(outputs(&seen["stack"]), ["xyzzy", "xyzzy"], "{seen}");
+    assert_eq!(outputs(&seen["stack"]), ["******", "******"], "{seen}");
     assert_eq!(seen["stack"]["parameters"]["word"], "******");
     let own = world.show("web").await;
     assert_eq!(

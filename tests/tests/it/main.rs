@@ -29,4 +29,5 @@ mod secrets;
 mod service;
 mod steps;
 mod traces;
+mod viewer;
 mod workers;
