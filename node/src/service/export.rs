@@ -17,7 +17,7 @@ use tokio::{sync::mpsc, task::spawn_blocking};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use super::{Api, redact::Redactor, stack::end_word, status::refused};
+use super::{Api, export_terraform::TerraformFacts, redact::Redactor, stack::end_word, status::refused};
 use crate::{
     access::disclosure::Disclosure,
     replica::Replica,
@@ -159,8 +159,10 @@ impl Writing {
             Ok(())
         })?;
         self.text.push_str("}},\"resources\":{");
+        let terraform = TerraformFacts::read(&self.replica, self.stack, row.parameters)?;
+        let terraform = terraform.filter(|_| self.disclosure.shows_all() && self.at.is_none());
         let (mut comma, mut count) = ("", 0_usize);
-        self.each_fragment(|writing, name, _| {
+        self.each_fragment(|writing, name, fragment| {
             count += 1;
             if let Some(redactor) = writing
                 .redactor
@@ -169,7 +171,10 @@ impl Writing {
             {
                 redactor.start_batch();
             }
-            let resource = writing.resource(name)?;
+            let mut resource = writing.resource(name)?;
+            if let Some(terraform) = &terraform {
+                resource["terraform"] = terraform.of(name, &fragment.metadata)?;
+            }
             let name = Value::from(name);
             writing.text.push_str(&format!("{comma}{name}:{resource}"));
             comma = ",";

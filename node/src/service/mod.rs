@@ -10,6 +10,7 @@ mod cluster;
 mod events;
 mod explain;
 mod export;
+mod export_terraform;
 mod filter;
 mod forward;
 mod found;

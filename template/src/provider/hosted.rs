@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
 
-use super::PREFIX;
+use super::{PREFIX, ProviderConfig};
 use crate::definition::ParameterValues;
 use crate::tree::Entry;
 
@@ -43,6 +43,19 @@ pub fn program_of<'a>(values: &'a ParameterValues, source: &str) -> Option<&'a J
     // What is only kept of an earlier declaration comes last.
     let found = programs.filter(is_it).min_by_key(|(is_kept, _)| *is_kept);
     found.map(|(_, program)| program)
+}
+
+impl ProviderConfig {
+    /// The provider's name under `providers`. Known only if its configuration has secrets, as that of
+    /// every Terraform provider does.
+    pub fn name(&self) -> Option<&str> {
+        let (name, _digest) = self
+            .secrets
+            .as_ref()?
+            .strip_prefix(PREFIX)?
+            .rsplit_once('.')?;
+        Some(name)
+    }
 }
 
 /// How people call the provider of one of Terraform's types: `aws` for `aws_instance`, and for `data.aws_ami`. None: the name is
