@@ -20,10 +20,10 @@ use crate::client::{Client, Version};
 use crate::companion::LAUNCH_WORD;
 use crate::connection::call;
 use crate::keeper::message::{Order, StartRequest, StartResponse};
-use crate::keeper::{END, Place, START, StartError, StartProblem, reached};
+use crate::keeper::{END, Lifetime, Place, START, StartError, StartProblem, reached};
 
 /// Changes when keepers of different releases can't serve the same engines.
-const KEEPER_RELEASE: &[u8] = b"1";
+const KEEPER_RELEASE: &[u8] = b"2";
 /// A keeper may be about to end when an engine finds it; another is there within this.
 const KEEPER_PATIENCE: Duration = Duration::from_secs(30);
 
@@ -94,6 +94,7 @@ pub struct Host {
     dir: Arc<Path>,
     seals: Seals,
     patience: Patience,
+    lifetime: Lifetime,
 }
 
 impl Host {
@@ -105,6 +106,7 @@ impl Host {
             dir,
             seals,
             patience: Patience::default(),
+            lifetime: Lifetime::default(),
         }
     }
 
@@ -112,6 +114,12 @@ impl Host {
     #[must_use]
     pub fn with_patience(self, patience: Patience) -> Self {
         Self { patience, ..self }
+    }
+
+    /// Sets when the plugin processes that this host starts are replaced.
+    #[must_use]
+    pub fn with_lifetime(self, lifetime: Lifetime) -> Self {
+        Self { lifetime, ..self }
     }
 
     /// Connects to a provider that runs, or is started now. All who give the same `config_digest` share its process, so each
@@ -181,6 +189,7 @@ impl Host {
             name: executable.name.clone(),
             start: self.patience.start,
             idle: self.patience.idle,
+            lifetime: self.lifetime,
         };
         let cannot = |error: io::Error| no_keeper(executable, &error.to_string());
         let order = serde_json::to_string(&order).map_err(|error| cannot(error.into()))?;

@@ -1,7 +1,7 @@
 //! The keeper: a small process that starts a provider, passes calls on to it, and keeps the answers to those that changed
 //! something. It outlives the engines that call.
 //!
-//! It does not look into messages, but for the answer to a configuration. Engines and keepers of different releases meet in
+//! It does not look into messages, except for the errors in responses. Engines and keepers of different releases meet in
 //! [`message`] and in the files of [`place`].
 
 mod busy;
@@ -9,6 +9,7 @@ mod calls;
 mod launch;
 pub(crate) mod message;
 mod place;
+mod plugin;
 mod printed;
 mod process;
 mod serve;
@@ -17,6 +18,7 @@ mod start_error;
 pub(crate) use calls::{forget, open_answer};
 pub(crate) use launch::{keep_main, launch_main};
 pub(crate) use place::{Place, reached};
+pub use plugin::Lifetime;
 pub(crate) use process::start_main;
 pub(crate) use serve::{AWAIT, END, OUTCOME, START, TAKEN};
 pub use start_error::{StartError, StartProblem};

@@ -25,6 +25,10 @@ pub(crate) struct Kept {
     /// Where the provider led when this was written: see [`Realm`](crate::realm::Realm). Empty: not known.
     #[prost(string, tag = "6")]
     pub(crate) realm: String,
+    /// The state that the object has if its last update took effect despite failing. Same format as
+    /// `state`; empty if there is no such doubt.
+    #[prost(string, tag = "7")]
+    pub(crate) unconfirmed: String,
 }
 
 impl Kept {

@@ -51,6 +51,7 @@ impl Known {
             is_half_made: known.half_made,
             key: String::new(),
             realm: String::new(),
+            unconfirmed: String::new(),
         }))
     }
 
@@ -120,6 +121,7 @@ mod tests {
             is_half_made: false,
             key: "of a call".to_owned(),
             realm: String::new(),
+            unconfirmed: String::new(),
         };
         let text = serde_json::to_vec(&Known::of(&kept)).expect("JSON");
         let read = Known::read(&text).expect("readable").expect("something");

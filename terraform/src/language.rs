@@ -7,6 +7,10 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value as Json};
 
+mod expression;
+
+pub use expression::{Access, Expression};
+
 /// Blocks within blocks, and brackets within brackets, go no deeper.
 const DEPTH_MAX: usize = 64;
 

@@ -30,6 +30,6 @@ pub mod wire;
 pub use client::{CallError, Client, Outcome, Prepared, Schemas, Version};
 pub use companion::companion_main;
 pub use host::{Executable, Host, Patience};
-pub use keeper::{StartError, StartProblem};
+pub use keeper::{Lifetime, StartError, StartProblem};
 pub use known::Known;
 pub use provider::TerraformProviders;

@@ -11,6 +11,7 @@ mod proposed;
 mod replacing;
 mod result;
 mod storable;
+mod unconfirmed;
 
 #[cfg(test)]
 mod tests;
@@ -22,3 +23,4 @@ pub use proposed::proposed;
 pub use replacing::{property_path, replacing};
 pub use result::result_faults;
 pub use storable::storable;
+pub(crate) use unconfirmed::{FailedUpdate, prior_for_retry, still_unconfirmed};

@@ -23,6 +23,7 @@ use crate::realm::Realm;
 use crate::resource::Resource;
 use crate::schema::Schema;
 use crate::session::{Place, Sessions};
+use crate::wire::ApplyResourceChangeResponse;
 
 /// Runs Terraform's providers.
 #[derive(Clone)]
@@ -33,10 +34,12 @@ pub struct TerraformProviders {
 impl TerraformProviders {
     /// The processes that keep providers are started from `companion`: a program that calls
     /// [`companion_main`](crate::companion_main).
-    pub fn new(companion: &Companion) -> Self {
+    ///
+    /// `warn` is called once if Terraform's settings have a problem that is not an error.
+    pub fn new(companion: &Companion, warn: fn(&str)) -> Self {
         Self {
             hosted: Arc::new(Hosted {
-                sessions: Sessions::new(companion.clone()),
+                sessions: Sessions::new(companion.clone(), warn),
                 schemas: vec![of_all()],
             }),
         }
@@ -247,6 +250,48 @@ impl Hosted {
         })
     }
 
+    /// Reads an object. `lost_update` is the response to an update that outlived its engine.
+    async fn refresh(
+        &self,
+        ctx: &CallContext,
+        request: ReadRequest<'_>,
+        lost_update: Option<ApplyResourceChangeResponse>,
+    ) -> Result<Observed, Failure> {
+        let kept = Kept::of(request.prior.private)?;
+        let asked = self.for_call(ctx, request.type_name, kept.as_ref());
+        let resource = match asked.await? {
+            Asked::Resource(resource) => resource,
+            Asked::DataSource(source) => return source.observe(request.prior),
+        };
+        let Some(kept) = kept else {
+            let there = match request.prior.physical_id {
+                Some(id) => match own_id(id) {
+                    Some(own) => resource.heard_of(own).await?,
+                    // Somebody else's, which is only referred to: nothing is asked of it.
+                    None => Some(resource.import(id).await?),
+                },
+                None => None,
+            };
+            return match there {
+                Some(there) => resource.observe(there, None).await,
+                None => Ok(Observed::absent()),
+            };
+        };
+        let key = &ctx.idempotency_key;
+        let known = match &lost_update {
+            Some(response) => resource.after_lost_update(&kept, key, response).await?,
+            None => resource.there(&kept).await?,
+        };
+        let Some(there) = resource.look(&known).await? else {
+            return Ok(Observed::absent());
+        };
+        let wanted = match request.aim {
+            Some(aim) => aim.properties,
+            None => request.prior.properties,
+        };
+        resource.observe(there, wanted).await
+    }
+
     async fn for_call<'a>(
         &'a self,
         ctx: &'a CallContext,
@@ -345,35 +390,7 @@ impl Provider for Hosted {
     }
 
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
-        let kept = Kept::of(request.prior.private)?;
-        let asked = self.for_call(ctx, request.type_name, kept.as_ref());
-        let resource = match asked.await? {
-            Asked::Resource(resource) => resource,
-            Asked::DataSource(source) => return source.observe(request.prior),
-        };
-        let Some(kept) = kept else {
-            let there = match request.prior.physical_id {
-                Some(id) => match own_id(id) {
-                    Some(own) => resource.heard_of(own).await?,
-                    // Somebody else's, which is only referred to: nothing is asked of it.
-                    None => Some(resource.import(id).await?),
-                },
-                None => None,
-            };
-            return match there {
-                Some(there) => resource.observe(there, None).await,
-                None => Ok(Observed::absent()),
-            };
-        };
-        let known = resource.there(&kept).await?;
-        let Some(there) = resource.look(known).await? else {
-            return Ok(Observed::absent());
-        };
-        let wanted = match request.aim {
-            Some(aim) => aim.properties,
-            None => request.prior.properties,
-        };
-        resource.observe(there, wanted).await
+        self.refresh(ctx, request, None).await
     }
 
     async fn look_up(
@@ -390,10 +407,16 @@ impl Provider for Hosted {
             .aim
             .is_some_and(|aim| aim.action == ActionKind::Create);
         if request.prior.physical_id.is_some() || !is_lost_create {
-            if let Asked::Resource(resource) = self.for_call(ctx, request.type_name, None).await? {
-                resource.lost_ended(&ctx.idempotency_key).await?;
-            }
-            return self.read(ctx, request).await;
+            let response = match self.for_call(ctx, request.type_name, None).await? {
+                Asked::Resource(resource) => resource.lost_ended(&ctx.idempotency_key).await?,
+                Asked::DataSource(_) => None,
+            };
+            let is_update = request
+                .aim
+                .is_some_and(|aim| aim.action == ActionKind::Update);
+            return self
+                .refresh(ctx, request, response.filter(|_| is_update))
+                .await;
         }
         let mut resource = match self.for_call(ctx, request.type_name, None).await? {
             Asked::Resource(resource) => resource,

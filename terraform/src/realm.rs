@@ -23,15 +23,22 @@ pub(crate) struct Realm(Map<String, Json>);
 impl Realm {
     pub(crate) fn of(config: &Json) -> Self {
         let said = KEYS.iter().filter_map(|key| {
-            let value = config.get(key).filter(|value| !value.is_null())?;
-            Some(((*key).to_owned(), value.clone()))
+            // A difference replaces every object, so two spellings of one value must be equal.
+            let value = match config.get(key)? {
+                Json::Null => return None,
+                Json::String(text) if text.is_empty() => return None,
+                Json::Number(number) => Json::String(number.to_string()),
+                other => other.clone(),
+            };
+            Some(((*key).to_owned(), value))
         });
         Self(said.collect())
     }
 
     /// As it was kept; none if nothing was, or it is of another release.
     pub(crate) fn read(kept: &str) -> Option<Self> {
-        serde_json::from_str(kept).ok().map(Self)
+        let config: Json = serde_json::from_str(kept).ok()?;
+        config.is_object().then(|| Self::of(&config))
     }
 
     pub(crate) fn written(&self) -> String {
@@ -63,6 +70,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn spelling_of_a_value_does_not_move_objects() {
+        let stored = Realm::read(r#"{"project":42,"region":""}"#).unwrap();
+        assert_eq!(stored, Realm::of(&json!({"project": "42"})));
+        assert!(!stored.contradicts(&Realm::of(&json!({"project": 42, "region": "west"}))));
+        assert!(stored.contradicts(&Realm::of(&json!({"project": 43}))));
+    }
 
     #[test]
     fn what_was_made_in_another_region_is_looked_for_there() {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use anneal_provider::{
     Applied, CallContext, Failure, FailureClass, Found, Made, Observed, PlannedAction,
-    PropertyDifference, PropertyPath, Values, Verdict, hosted_id, shown_id,
+    PropertyDifference, PropertyPath, Values, hosted_id, shown_id,
 };
 use bytes::Bytes;
 use prost::Message as _;
@@ -15,11 +15,9 @@ use serde_json::Value as Json;
 
 use crate::client::CallError;
 use crate::kept::Kept;
-use crate::plan::{
-    differences, normalised, plan_faults, proposed, replacing, result_faults, storable,
-};
+use crate::plan::{differences, normalised, plan_faults, proposed, replacing, storable};
 use crate::realm::Realm;
-use crate::said::{class, complained, complaint, lost, problems, unanswered};
+use crate::said::{complained, complaint, lost, problems, unanswered};
 use crate::schema::{Block, Schema};
 use crate::session::{Session, Sessions};
 use crate::typed::configuration;
@@ -33,6 +31,8 @@ use crate::wire::{
 mod existing;
 mod listed;
 mod lost;
+mod result;
+mod retry;
 
 /// Write-only values are given, and never kept. A provider that can't say yet must say so as an error.
 pub(crate) const ABLE: ClientCapabilities = ClientCapabilities {
@@ -64,6 +64,8 @@ pub(crate) struct Resource<'a> {
 /// An object as it is known: its state, and the provider's own bytes.
 pub(crate) struct There {
     pub(crate) state: Value,
+    /// The state that the object has if its last update took effect despite failing.
+    unconfirmed: Option<Value>,
     private: Bytes,
     is_half_made: bool,
     /// The call that made it so, until its answer is known to be safe.
@@ -78,7 +80,8 @@ pub(crate) struct Planned {
     private: Bytes,
     /// Which properties can only be had by a replacement.
     pub(crate) because: Vec<PropertyPath>,
-    is_legacy: bool,
+    /// The state that the plan starts from; null for a create.
+    prior: Value,
     config: Value,
 }
 
@@ -122,38 +125,61 @@ impl Resource<'_> {
             .map_err(|found| Failure::refused(problems(&found)))
     }
 
-    /// What was kept of an object, in the form of the present schema.
+    /// A stored object, upgraded to the provider's current schema.
     pub(crate) async fn there(&self, kept: &Kept) -> Result<There, Failure> {
-        let request = UpgradeResourceStateRequest {
-            type_name: self.type_name.to_owned(),
-            version: kept.schema_version,
-            raw_state: Some(RawState {
-                json: Bytes::from(kept.state.clone()),
-                ..RawState::default()
-            }),
-        };
-        let answer = self.session.client.upgrade_state(&request).await;
-        let answer = answer.map_err(|error| self.unanswered(&error))?;
-        if let Some(complaint) = complaint(&answer.diagnostics) {
-            return Err(self.refused(&format!("what was kept of it can't be read: {complaint}")));
+        // An older provider silently drops or misreads attributes, and would plan from the result.
+        if kept.schema_version > self.schema.version {
+            return Err(self.refused(&format!(
+                "the state of this {} was written by a newer provider version (schema version {}; \
+                 this provider supports up to {}). Select the newer version in `providers`",
+                self.type_name, kept.schema_version, self.schema.version
+            )));
         }
+        let state = self.upgrade(kept.schema_version, &kept.state).await?;
+        let unconfirmed = match kept.unconfirmed.is_empty() {
+            true => None,
+            false => Some(self.upgrade(kept.schema_version, &kept.unconfirmed).await?),
+        };
         if !kept.key.is_empty() {
             self.session.taken(&kept.key).await;
         }
         Ok(There {
-            state: self.read_wire(answer.upgraded_state.as_ref())?,
+            state,
+            unconfirmed,
             private: kept.private.clone(),
             is_half_made: kept.is_half_made,
             key: String::new(),
         })
     }
 
-    /// The object as it is outside; none: it is gone.
-    pub(crate) async fn look(&self, known: There) -> Result<Option<There>, Failure> {
+    async fn upgrade(&self, version: i64, state: &str) -> Result<Value, Failure> {
+        let request = UpgradeResourceStateRequest {
+            type_name: self.type_name.to_owned(),
+            version,
+            raw_state: Some(RawState {
+                json: Bytes::from(state.to_owned()),
+                ..RawState::default()
+            }),
+        };
+        let answer = self.session.client.upgrade_state(&request).await;
+        let answer = answer.map_err(|error| self.unanswered(&error))?;
+        if let Some(complaint) = complaint(&answer.diagnostics) {
+            return Err(self.refused(&format!("cannot upgrade the stored state: {complaint}")));
+        }
+        let upgraded = self.read_wire(answer.upgraded_state.as_ref())?;
+        // Refreshing a null state would report the object as gone.
+        if upgraded.is_null() && state != "null" {
+            return Err(self.refused("cannot upgrade the stored state: the provider returned none"));
+        }
+        Ok(upgraded)
+    }
+
+    /// Reads the object `known`, starting from `state`. `None`: the object is gone.
+    async fn read(&self, known: &There, state: &Value) -> Result<Option<There>, Failure> {
         let request = ReadResourceRequest {
             type_name: self.type_name.to_owned(),
-            current_state: self.wire(&known.state)?,
-            private: known.private,
+            current_state: self.wire(state)?,
+            private: known.private.clone(),
             client_capabilities: Some(ABLE),
             current_identity: None,
         };
@@ -162,12 +188,19 @@ impl Resource<'_> {
         if let Some(complaint) = complaint(&answer.diagnostics) {
             return Err(complained(self.provider(), &complaint));
         }
+        if answer.deferred.is_some() {
+            return Err(complained(
+                self.provider(),
+                "the provider deferred the refresh",
+            ));
+        }
         let state = self.read_wire(answer.new_state.as_ref())?;
-        Ok((!state.is_null()).then_some(There {
+        Ok((!state.is_null()).then(|| There {
             state,
+            unconfirmed: None,
             private: answer.private,
             is_half_made: known.is_half_made,
-            key: known.key,
+            key: known.key.clone(),
         }))
     }
 
@@ -186,23 +219,20 @@ impl Resource<'_> {
         }
     }
 
-    /// What the provider would do to bring about a configuration.
-    pub(crate) async fn plan(
+    /// Asks the provider to plan the change from `prior`, which is null for a create, to `config`.
+    async fn plan_from(
         &self,
-        there: Option<&There>,
+        prior: &Value,
+        private: &[u8],
         config: Value,
     ) -> Result<Planned, Failure> {
-        let (prior, prior_private) = match there {
-            Some(there) => (&there.state, there.private.clone()),
-            None => (&Value::Null, Bytes::new()),
-        };
         let proposed = proposed(&self.schema.block, prior, &config);
         let request = PlanResourceChangeRequest {
             type_name: self.type_name.to_owned(),
             prior_state: self.wire(prior)?,
             proposed_new_state: self.wire(&proposed)?,
             config: self.wire(&config)?,
-            prior_private,
+            prior_private: Bytes::copy_from_slice(private),
             client_capabilities: Some(ABLE),
             prior_identity: None,
         };
@@ -212,23 +242,24 @@ impl Resource<'_> {
             return Err(complained(self.provider(), &complaint));
         }
         let state = self.read_wire(answer.planned_state.as_ref())?;
+        // Applying a null state deletes the object, so the legacy SDK's tolerance does not cover it.
+        if state.is_null() || answer.deferred.is_some() {
+            return Err(self.refused("the provider returned no plan"));
+        }
         let faults = plan_faults(&self.schema.block, prior, &config, &state);
         if let (false, Some(fault)) = (answer.legacy_type_system, faults.first()) {
             return Err(self.refused(&format!("it has planned what was not asked for: {fault}")));
         }
-        let because = match there {
-            Some(there) => {
-                let block = &self.schema.block;
-                replacing(block, &there.state, &state, &answer.requires_replace)
-            }
-            None => Vec::new(),
+        let because = match prior.is_null() {
+            true => Vec::new(),
+            false => replacing(&self.schema.block, prior, &state, &answer.requires_replace),
         };
         Ok(Planned {
             state,
             said: answer.planned_state,
             private: answer.planned_private,
             because,
-            is_legacy: answer.legacy_type_system,
+            prior: prior.clone(),
             config,
         })
     }
@@ -253,7 +284,7 @@ impl Resource<'_> {
                 because: planned.because.clone(),
             };
         }
-        let changed = differences(&self.schema.block, &there.state, &planned.state);
+        let changed = differences(&self.schema.block, &planned.prior, &planned.state);
         match changed.is_empty() {
             true => PlannedAction::Nothing,
             false => PlannedAction::Update {
@@ -280,7 +311,7 @@ impl Resource<'_> {
         let config = self.config(properties, &[])?;
         self.validate(&config).await?;
         let planned = self.plan(None, config).await?;
-        let answer = self.apply(key, None, &planned).await?;
+        let answer = self.apply(key, &planned).await?;
         self.made(key, None, &planned, &answer).map(Applied::Done)
     }
 
@@ -292,15 +323,24 @@ impl Resource<'_> {
     ) -> Result<Applied, Failure> {
         let config = self.config(properties, &[])?;
         self.validate(&config).await?;
-        let Some(there) = self.look(known).await? else {
+        let Some(mut there) = self.look(&known).await? else {
             return Ok(Applied::Gone);
         };
         let planned = self.plan(Some(&there), config).await?;
         match self.preview(Some(&there), &planned) {
-            PlannedAction::Replace { because } => Ok(Applied::NeedsReplace { because }),
-            PlannedAction::Nothing => Ok(Applied::Done(self.known_as(&there)?)),
+            PlannedAction::Replace { because } => {
+                // The old object may be deleted first, so its successor must be plannable.
+                if !self.is_moved {
+                    self.plan(None, planned.config).await?;
+                }
+                Ok(Applied::NeedsReplace { because })
+            }
+            PlannedAction::Nothing => {
+                there.unconfirmed = None;
+                Ok(Applied::Done(self.known_as(&there)?))
+            }
             PlannedAction::Create | PlannedAction::Update { .. } => {
-                let answer = self.apply(key, Some(&there), &planned).await?;
+                let answer = self.apply(key, &planned).await?;
                 self.made(key, Some(&there), &planned, &answer)
                     .map(Applied::Done)
             }
@@ -323,6 +363,12 @@ impl Resource<'_> {
     }
 
     pub(crate) async fn delete(&self, key: &str, there: &There) -> Result<Applied, Failure> {
+        // A failed update may have changed an attribute that the provider finds the object by.
+        let refreshed = match there.unconfirmed {
+            Some(_) => self.look(there).await.ok().flatten(),
+            None => None,
+        };
+        let there = refreshed.as_ref().unwrap_or(there);
         let mut private = there.private.clone();
         if self.session.program.plans_deletions {
             let request = PlanResourceChangeRequest {
@@ -346,29 +392,23 @@ impl Resource<'_> {
             said: self.wire(&Value::Null)?,
             private,
             because: Vec::new(),
-            is_legacy: true,
+            prior: there.state.clone(),
             config: Value::Null,
         };
-        let answer = self.apply(key, Some(there), &planned).await?;
-        match complaint(&answer.diagnostics) {
-            Some(complaint) => Err(self.unsure(&complaint)),
-            None => {
-                // Should this not come to be known, it is deleted again.
-                self.session.taken(key).await;
-                Ok(Applied::Deleted)
-            }
-        }
+        self.deleted(&self.apply(key, &planned).await?)?;
+        // If the report is lost, the object is deleted again.
+        self.session.taken(key).await;
+        Ok(Applied::Deleted)
     }
 
     async fn apply(
         &self,
         key: &str,
-        there: Option<&There>,
         planned: &Planned,
     ) -> Result<ApplyResourceChangeResponse, Failure> {
         let request = ApplyResourceChangeRequest {
             type_name: self.type_name.to_owned(),
-            prior_state: self.wire(there.map_or(&Value::Null, |there| &there.state))?,
+            prior_state: self.wire(&planned.prior)?,
             planned_state: planned.said.clone(),
             config: self.wire(&planned.config)?,
             planned_private: planned.private.clone(),
@@ -388,65 +428,14 @@ impl Resource<'_> {
         })
     }
 
-    /// Something went wrong on the way, and the object may be as it was or not.
-    fn unsure(&self, complaint: &str) -> Failure {
-        let message = format!("{}: {complaint}", self.provider());
-        Failure::no_verdict(class(complaint), message)
-    }
-
-    /// What an answer says of a create or an update.
-    fn made(
-        &self,
-        key: &str,
-        before: Option<&There>,
-        planned: &Planned,
-        answer: &ApplyResourceChangeResponse,
-    ) -> Result<Made, Failure> {
-        let complaint = complaint(&answer.diagnostics);
-        // It has been done, whatever is wrong with the answer.
-        let state = self.read_wire(answer.new_state.as_ref());
-        let state = state.map_err(|failure| Failure {
-            verdict: Verdict::Unknown,
-            ..failure
-        })?;
-        let there = There {
-            state,
-            private: answer.private.clone(),
-            // An object that was whole before is changed again, and not made anew.
-            is_half_made: complaint.is_some() && before.is_none_or(|it| it.is_half_made),
-            key: key.to_owned(),
-        };
-        match complaint {
-            Some(complaint) if there.state.is_null() => {
-                return Err(complained(self.provider(), &complaint));
-            }
-            Some(complaint) => {
-                let left = self.known_as(&there)?;
-                let message = format!("{}: {complaint}", self.provider());
-                return Err(Failure::left_behind(class(&complaint), left, message));
-            }
-            None => {}
-        }
-        let faults = result_faults(&self.schema.block, &planned.state, &there.state);
-        match faults.first() {
-            // It is there all the same, and the next look tells how it is.
-            Some(fault) if !planned.is_legacy && !answer.legacy_type_system => {
-                tracing::warn!(
-                    provider = self.provider(),
-                    type_name = self.type_name,
-                    fault,
-                    "a provider has made something else than it had planned"
-                );
-            }
-            _ => {}
-        }
-        self.known_as(&there)
-    }
-
     /// An object as the engine keeps it.
     pub(crate) fn known_as(&self, there: &There) -> Result<Made, Failure> {
         let state = storable(&self.schema.block, &there.state);
         let written = state.to_state(&self.of);
+        let unconfirmed = there.unconfirmed.as_ref();
+        let unconfirmed = unconfirmed.map(|it| storable(&self.schema.block, it).to_state(&self.of));
+        let unconfirmed = unconfirmed.transpose();
+        let unconfirmed = unconfirmed.map_err(|error| self.malformed(&error))?;
         let kept = Kept {
             schema_version: self.schema.version,
             state: written.map_err(|error| self.malformed(&error))?,
@@ -454,6 +443,7 @@ impl Resource<'_> {
             is_half_made: there.is_half_made,
             key: there.key.clone(),
             realm: self.realm.written(),
+            unconfirmed: unconfirmed.unwrap_or_default(),
         };
         let attributes = match state.to_json() {
             Json::Object(attributes) => attributes,
@@ -472,7 +462,7 @@ impl Resource<'_> {
     /// What is there, compared with what these properties ask for; without them, with what was known of it.
     pub(crate) async fn observe(
         &self,
-        there: There,
+        mut there: There,
         properties: Option<&Values>,
     ) -> Result<Observed, Failure> {
         let mut found = Vec::new();
@@ -489,7 +479,7 @@ impl Resource<'_> {
             let config = self.config(properties, &[])?;
             let planned = self.plan(Some(&there), config).await?;
             let block = &self.schema.block;
-            for (path, found_value, desired) in differences(block, &there.state, &planned.state) {
+            for (path, found_value, desired) in differences(block, &planned.prior, &planned.state) {
                 let is_secret = block.is_secret(&path);
                 let shown = |value: Value| match is_secret {
                     true => Json::from("******"),
@@ -500,6 +490,9 @@ impl Resource<'_> {
                     desired: shown(desired),
                     found: shown(found_value),
                 });
+            }
+            if found.is_empty() {
+                there.unconfirmed = None;
             }
         }
         let made = self.known_as(&there)?;

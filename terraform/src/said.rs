@@ -18,6 +18,46 @@ const ASKS_TO_WAIT: [&str; 8] = [
     "requestlimitexceeded",
 ];
 
+/// HTTP statuses of rejected credentials.
+const AUTHENTICATION_STATUSES: [&str; 2] = ["401", "403"];
+/// Fragments of the errors that common APIs return for expired or rejected credentials, in lower case
+/// and without separators. The plugin protocol has no error codes. A false match costs one restart.
+const AUTHENTICATION_ERRORS: [&str; 23] = [
+    "aadsts",
+    "accessdenied",
+    "authenticat",
+    "authfailure",
+    "credential",
+    "expiredtoken",
+    "forbidden",
+    "invalidaccesskey",
+    "invalidapikey",
+    "invalidclient",
+    "invalidgrant",
+    "invalidtoken",
+    "notauthorized",
+    "permissiondenied",
+    "requestexpired",
+    "securitytoken",
+    "sessionhasexpired",
+    "signaturedoesnotmatch",
+    "tokenexpired",
+    "tokenhasexpired",
+    "tokenisexpired",
+    "unauthorized",
+    "unrecognizedclient",
+];
+
+/// Whether a provider's error message suggests that its credentials were rejected.
+pub(crate) fn is_authentication_error(message: &str) -> bool {
+    let has_status = message.split_whitespace().any(|word| {
+        AUTHENTICATION_STATUSES.contains(&word.trim_matches(|it: char| !it.is_alphanumeric()))
+    });
+    let mut compact = message.to_lowercase();
+    compact.retain(char::is_alphanumeric);
+    has_status || AUTHENTICATION_ERRORS.iter().any(|it| compact.contains(it))
+}
+
 /// The errors among what was said.
 pub(crate) fn errors(diagnostics: &[Diagnostic]) -> impl Iterator<Item = &Diagnostic> {
     diagnostics
@@ -83,6 +123,21 @@ pub(crate) fn lost(provider: &str, error: &CallError) -> Failure {
 mod tests {
     use super::*;
     use crate::wire::{AttributePath, Selector};
+
+    #[test]
+    fn rejected_credentials_are_recognized() {
+        for message in [
+            "api error ExpiredToken: the key has expired",
+            "oauth2: \"invalid_grant\"",
+            "GET https://api.example.test/user: 401 []",
+            "The security token included in the request is invalid",
+        ] {
+            assert!(is_authentication_error(message), "{message}");
+        }
+        assert!(!is_authentication_error(
+            "subnet-4013 not found (request 7-401-a)"
+        ));
+    }
 
     #[test]
     fn a_complaint_says_where_and_what() {

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Once, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 use anneal_provider::{
@@ -61,6 +61,9 @@ impl Session {
 /// All that this engine uses.
 pub(crate) struct Sessions {
     companion: Companion,
+    warn: fn(&str),
+    /// The settings are read again for every submission; their warning is reported once.
+    warned: Once,
     /// The other machines of the cluster.
     lenders: OnceLock<Arc<dyn Lenders>>,
     programs: Known<Program>,
@@ -99,9 +102,11 @@ impl Place {
 }
 
 impl Sessions {
-    pub(crate) fn new(companion: Companion) -> Self {
+    pub(crate) fn new(companion: Companion, warn: fn(&str)) -> Self {
         Self {
             companion,
+            warn,
+            warned: Once::new(),
             lenders: OnceLock::new(),
             programs: Mutex::default(),
             sessions: Arc::default(),
@@ -122,6 +127,9 @@ impl Sessions {
     /// Where providers are looked for.
     pub(crate) fn places(&self, host_dir: &Path) -> Result<Places, Error> {
         let places = Places::of_this_host(host_dir)?;
+        if let Some(warning) = places.warning() {
+            self.warned.call_once(|| (self.warn)(warning));
+        }
         Ok(places.and_others(self.lenders.get().cloned()))
     }
 

@@ -33,6 +33,7 @@ pub struct Places {
     servers: Vec<(Method, Reach)>,
     services: Services,
     others: Others,
+    warning: Option<String>,
 }
 
 impl Places {
@@ -57,6 +58,7 @@ impl Places {
         let mut places = Self::in_folders(host_dir, settings.cache);
         places.overrides = settings.overrides;
         places.services = settings.services;
+        places.warning = settings.warning;
         match settings.methods {
             None => {
                 let implied = implied_folders(variables).into_iter();
@@ -88,7 +90,13 @@ impl Places {
             servers: Vec::new(),
             services: Services::default(),
             others: Others::default(),
+            warning: None,
         }
+    }
+
+    /// A problem with Terraform's settings that does not prevent their use.
+    pub fn warning(&self) -> Option<&str> {
+        self.warning.as_deref()
     }
 
     /// The same, and the other machines of the cluster. They are asked before any server.

@@ -37,6 +37,8 @@ pub(super) struct Settings {
     pub(super) methods: Option<Vec<(Method, Reach)>>,
     /// How registries are asked.
     pub(super) services: Services,
+    /// Set if the environment names a configuration file that does not exist.
+    pub(super) warning: Option<String>,
 }
 
 /// A way to get providers.
@@ -91,9 +93,17 @@ impl Settings {
         let mut settings = Self::default();
         let named = FILE_VARIABLES
             .into_iter()
-            .find_map(|name| given(variables, name));
-        if let Some(file) = named {
-            settings.add_file(&file, variables)?;
+            .find_map(|name| Some((name, given(variables, name)?)));
+        if let Some((variable, file)) = named {
+            // As in Terraform, the default files are not read in place of a missing one.
+            if matches!(file.try_exists(), Ok(false)) {
+                settings.warning = Some(format!(
+                    "{variable} names {}, which does not exist; using the default provider settings",
+                    file.display()
+                ));
+            } else {
+                settings.add_file(&file, variables)?;
+            }
         } else if let Some(home) = given(variables, "HOME") {
             let dir = home.join(".terraform.d");
             for file in std::iter::once(home.join(".terraformrc")).chain(files_in(&dir)) {

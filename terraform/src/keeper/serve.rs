@@ -14,7 +14,7 @@ use bytes::Bytes;
 use prost::Message;
 use tokio::net::UnixListener;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::{Mutex, Notify, watch};
+use tokio::sync::{Mutex, Notify, Semaphore, watch};
 use tonic::codegen::http;
 use tonic::metadata::MetadataValue;
 use tonic::server::NamedService;
@@ -27,6 +27,7 @@ use super::message::{
     Answer, GONE, IS_ANSWER, KEY, KeyRequest, Order, REALM, StartRequest, StartResponse, State,
 };
 use super::place::{Place, ShortPath, make_dir};
+use super::plugin::{AUTH_FAILURES_MAX, Plugin, PluginGuard, RETIRING_MAX};
 use super::process::Process;
 use super::start_error::{StartError, StartProblem};
 use crate::connection::{MESSAGE_MAX_BYTES, Raw};
@@ -82,6 +83,7 @@ pub(super) async fn serve(place: &Place, order: Order, ready: impl FnOnce()) -> 
         calls: Calls::of(place.clone())?,
         order,
         process: Mutex::default(),
+        retiring: Arc::new(Semaphore::new(RETIRING_MAX)),
         configured: Mutex::default(),
         remembered: Mutex::default(),
         busy: Busy::default(),
@@ -109,8 +111,8 @@ pub(super) async fn serve(place: &Place, order: Order, ready: impl FnOnce()) -> 
         .await;
     // Calls that nobody waits for are carried out to their end.
     keeper.busy.idle().await;
-    if let Some(process) = keeper.process.lock().await.take() {
-        process.stop().await;
+    if let Some(plugin) = keeper.process.lock().await.take() {
+        plugin.process.stop().await;
     }
     let _ = fs::remove_dir_all(place.provider());
     served.map_err(io::Error::other)
@@ -134,7 +136,10 @@ struct Keeper {
     order: Order,
     /// The directory in which the provider listens.
     sockets: ShortPath,
-    process: Mutex<Option<Arc<Process>>>,
+    /// The process that gets new calls.
+    process: Mutex<Option<Arc<Plugin>>>,
+    /// Each replaced process holds a permit until its last call has ended.
+    retiring: Arc<Semaphore>,
     /// Taken after `process` if both are.
     configured: Mutex<Option<Configured>>,
     /// Answers to [`ALWAYS_THE_SAME`], with their requests, by path.
@@ -145,12 +150,29 @@ struct Keeper {
 }
 
 impl Keeper {
-    /// The provider's process, started and configured anew if it has ended.
-    async fn process(&self) -> Result<Arc<Process>, StartError> {
+    /// The plugin process for the next call. Starts a new one if the last has ended or needs a restart.
+    async fn process(&self) -> Result<PluginGuard, StartError> {
         let mut slot = self.process.lock().await;
-        if let Some(process) = slot.as_ref().filter(|process| process.runs()) {
-            return Ok(Arc::clone(process));
+        let Some(current) = slot.clone().filter(|plugin| plugin.process.runs()) else {
+            return Ok(slot.insert(self.start_plugin().await?).guard());
+        };
+        if current.needs_restart()
+            && let Ok(permit) = Arc::clone(&self.retiring).try_acquire_owned()
+        {
+            match self.start_plugin().await {
+                Ok(successor) => {
+                    tokio::spawn(current.retire(permit));
+                    return Ok(slot.insert(successor).guard());
+                }
+                // The old process may still work. If not, its own errors reach the caller.
+                Err(_) => current.postpone_restart(),
+            }
         }
+        Ok(current.guard())
+    }
+
+    /// Starts a plugin process, and gives it the configuration that its predecessor accepted.
+    async fn start_plugin(&self) -> Result<Arc<Plugin>, StartError> {
         let process = Process::start(&self.order, &self.sockets.path).await?;
         if let Some(configured) = &*self.configured.lock().await {
             let request = configured.request.clone();
@@ -160,6 +182,7 @@ impl Keeper {
                 Err(status) => Some(status.message().to_owned()),
             };
             if let Some(wrong) = wrong {
+                process.stop().await;
                 let name = &self.order.name;
                 let message = format!(
                     "provider {name}: it was started again, and does not accept its configuration any more: {wrong}"
@@ -167,15 +190,29 @@ impl Keeper {
                 return Err(StartError::new(StartProblem::Configuration, message));
             }
         }
-        let process = Arc::new(process);
-        *slot = Some(Arc::clone(&process));
-        Ok(process)
+        Ok(Plugin::new(process, self.order.lifetime))
     }
 
+    /// Forwards a call exactly once.
     async fn pass(&self, path: &str, request: Bytes) -> Result<Bytes, Status> {
         let process = self.process().await;
         let process = process.map_err(|error| gone(error.message, false))?;
-        process.call(path, request).await
+        Ok(process.call(path, request).await?.bytes)
+    }
+
+    /// Forwards a call without side effects. After an authentication failure the call is repeated until
+    /// a new process has had it, so that a preview succeeds as soon as the credentials are renewed.
+    async fn query(&self, path: &str, request: Bytes) -> Result<Bytes, Status> {
+        let mut retries = AUTH_FAILURES_MAX;
+        loop {
+            let process = self.process().await;
+            let process = process.map_err(|error| gone(error.message, false))?;
+            let response = process.call(path, request.clone()).await?;
+            if !response.is_auth_failure || retries == 0 || !process.plugin.may_restart() {
+                return Ok(response.bytes);
+            }
+            retries -= 1;
+        }
     }
 
     /// Asks the provider once for what it always answers the same to.
@@ -197,7 +234,7 @@ impl Keeper {
         if let Some(configured) = &*configured {
             return Ok(configured.answer.clone());
         }
-        let answer = process.call(path, request.clone()).await?;
+        let answer = process.call(path, request.clone()).await?.bytes;
         if error_in(&answer).is_none() {
             *configured = Some(Configured {
                 path: path.to_owned(),
@@ -280,7 +317,7 @@ impl Keeper {
         }
         Ok(match self.process().await {
             Ok(process) => StartResponse {
-                version: process.version,
+                version: process.plugin.process.version,
                 ..StartResponse::default()
             },
             Err(error) => StartResponse {
@@ -336,7 +373,7 @@ impl Keeper {
                     answer.metadata_mut().insert(IS_ANSWER, yes);
                     return Ok(answer);
                 }
-                None => self.pass(path, request).await?,
+                None => self.query(path, request).await?,
             },
         };
         Ok(Response::new(answer))

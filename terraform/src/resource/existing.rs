@@ -7,7 +7,7 @@ use super::{ABLE, Resource, There};
 use crate::kept::Kept;
 use crate::known::UNIQUE;
 use crate::plan::differences;
-use crate::said::{class, complained, complaint};
+use crate::said::{class, complained, complaint, is_authentication_error};
 use crate::value::Value;
 use crate::wire::{ImportResourceStateRequest, ResourceIdentityData};
 
@@ -34,7 +34,7 @@ impl Resource<'_> {
     /// The very object that was kept, where this provider leads; or why that is not there.
     async fn same_object(&self, known: There) -> Result<Result<There, String>, Failure> {
         let before = known.state.to_json();
-        let Some(there) = self.look(known).await? else {
+        let Some(there) = self.look(&known).await? else {
             return Ok(Err("it is not there any more".to_owned()));
         };
         let after = there.state.to_json();
@@ -75,9 +75,11 @@ impl Resource<'_> {
         let answer = self.session.client.import(&request).await;
         let answer = answer.map_err(|error| self.unanswered(&error))?;
         if let Some(complaint) = complaint(&answer.diagnostics) {
-            return Err(match class(&complaint) {
-                FailureClass::Quota => complained(self.provider(), &complaint),
-                _ => self.refused(&complaint),
+            // Throttling and rejected credentials say nothing about whether the object exists.
+            let is_throttled = class(&complaint) == FailureClass::Quota;
+            return Err(match is_throttled || is_authentication_error(&complaint) {
+                true => complained(self.provider(), &complaint),
+                false => self.refused(&complaint),
             });
         }
         let mut found = answer.imported_resources.iter();
@@ -86,10 +88,11 @@ impl Resource<'_> {
         };
         let known = There {
             state: self.read_wire(stub.state.as_ref())?,
+            unconfirmed: None,
             private: stub.private.clone(),
             is_half_made: false,
             key: String::new(),
         };
-        self.look(known).await
+        self.look(&known).await
     }
 }

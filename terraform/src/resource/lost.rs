@@ -7,12 +7,13 @@ use std::collections::BTreeMap;
 
 use anneal_provider::{CallContext, Failure, FailureClass, Values};
 
+use super::result::NO_STATE_RETURNED;
 use super::{ID, Resource, There};
 use crate::client::{CallError, Outcome};
 use crate::plan::differences;
 use crate::said::complaint;
 use crate::value::{Type, Value};
-use crate::wire::{IdentityAttribute, ResourceIdentityData};
+use crate::wire::{ApplyResourceChangeResponse, IdentityAttribute, ResourceIdentityData};
 
 /// Where a type has no identity, the first of these that is declared is tried as the id to import by.
 const NAMES: [&str; 4] = ["name", "bucket", "identifier", "function_name"];
@@ -56,10 +57,15 @@ impl Resource<'_> {
             }
         };
         let state = self.read_wire(answer.new_state.as_ref())?;
+        let has_failed = complaint(&answer.diagnostics).is_some();
+        if state.is_null() && !has_failed {
+            return self.sought(wanted, NO_STATE_RETURNED).await;
+        }
         Ok((!state.is_null()).then(|| There {
+            is_half_made: has_failed || !state.is_wholly_known(),
             state,
+            unconfirmed: None,
             private: answer.private,
-            is_half_made: complaint(&answer.diagnostics).is_some(),
             key: key.clone(),
         }))
     }
@@ -89,10 +95,17 @@ impl Resource<'_> {
         })
     }
 
-    /// Waits until a lost call does not run any more: it may outlive its engine.
-    pub(crate) async fn lost_ended(&self, key: &str) -> Result<(), Failure> {
+    /// Waits for the end of a call that outlived its engine, and returns its response if this host
+    /// has one.
+    pub(crate) async fn lost_ended(
+        &self,
+        key: &str,
+    ) -> Result<Option<ApplyResourceChangeResponse>, Failure> {
         let ended = self.session.client.ended(key).await;
-        ended.map(drop).map_err(|error| self.unanswered(&error))
+        Ok(match ended.map_err(|error| self.unanswered(&error))? {
+            Outcome::Answered(response) => response.ok(),
+            Outcome::Unknown | Outcome::Runs => None,
+        })
     }
 
     /// The id of the object that a lost cluster has made for these properties. Nothing marks it as that cluster's, so it counts only if

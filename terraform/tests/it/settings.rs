@@ -132,8 +132,18 @@ fn what_is_wrong_is_told_with_its_line() {
         );
         assert!(message.contains(part), "{message}");
     }
-    let message = host
-        .told_by(&[("TF_CLI_CONFIG_FILE", "/nowhere/x")])
-        .unwrap_err();
-    assert!(message.to_string().contains("/nowhere/x"), "{message}");
+}
+
+#[test]
+fn missing_cli_config_file_is_a_warning() {
+    let host = Host::new();
+    assert_eq!(host.told("").unwrap().warning(), None);
+    for variable in ["TF_CLI_CONFIG_FILE", "TERRAFORM_CONFIG"] {
+        let places = host.told_by(&[(variable, "/nowhere/x")]).unwrap();
+        let warning = places.warning().unwrap();
+        assert!(
+            warning.contains(&format!("{variable} names /nowhere/x")),
+            "{warning}"
+        );
+    }
 }

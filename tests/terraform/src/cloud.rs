@@ -22,6 +22,8 @@ const PAUSE: Duration = Duration::from_millis(50);
 pub(crate) struct Cloud {
     url: String,
     client: Client,
+    /// The contents of the credentials file when the provider was configured.
+    key: Option<String>,
 }
 
 impl Cloud {
@@ -29,6 +31,7 @@ impl Cloud {
         Self {
             url: url.trim_end_matches('/').to_owned(),
             client: Client::new(),
+            key: current_key(),
         }
     }
 
@@ -42,6 +45,9 @@ impl Cloud {
     ) -> Result<Option<Json>, String> {
         if self.url.is_empty() {
             return Err("the provider is not configured: it has no endpoint".to_owned());
+        }
+        if self.key != current_key() {
+            return Err("ExpiredToken: the key is no longer valid".to_owned());
         }
         let stack = text(object, "stack").unwrap_or_default();
         let name = text(object, "name").unwrap_or_default();
@@ -116,6 +122,11 @@ impl Cloud {
         let there = items.find(|item| item["name"] == name);
         Ok(there.map(|there| updated(object, there)))
     }
+}
+
+/// The only key that the cloud accepts now.
+fn current_key() -> Option<String> {
+    std::fs::read_to_string(std::env::var_os("REHEARSAL_CREDENTIALS")?).ok()
 }
 
 /// A clear answer, or why there is none after all attempts.

@@ -26,6 +26,14 @@ pub(crate) enum Fault {
     Hang,
     /// It answers something else than it has planned.
     Inconsistent,
+    /// An error before any effect, yet the planned state is returned, as the legacy SDK does.
+    FailWithPlan,
+    /// Success, with a value that is still unknown.
+    LeaveUnknown,
+    /// Success, without a state.
+    ReturnNull,
+    /// Success, with the prior state and without any effect.
+    Ignore,
 }
 
 /// What is about to be done.
@@ -57,6 +65,10 @@ pub(crate) async fn fault_of(object: &Value, change: Change) -> Option<Fault> {
         "crash_after" => Some(Fault::CrashAfter),
         "hang" => Some(Fault::Hang),
         "inconsistent" => Some(Fault::Inconsistent),
+        "fail_with_plan" => Some(Fault::FailWithPlan),
+        "leave_unknown" => Some(Fault::LeaveUnknown),
+        "return_null" => Some(Fault::ReturnNull),
+        "ignore" => Some(Fault::Ignore),
         "wait" => {
             wait(object).await;
             None

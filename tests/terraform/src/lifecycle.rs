@@ -176,6 +176,9 @@ impl Provider {
             if planned.is_null() {
                 return Ok((planned, Vec::new(), of));
             }
+            if prior.is_null() && text(&planned, "fault") == Some("reject_create") {
+                return Err(problem("rehearsed: cannot plan a new object", None));
+            }
             let moves = prior.get("place") != planned.get("place");
             let replaces = !prior.is_null() && (moves || replaces(&planned));
             if request.type_name == OLD {
@@ -228,7 +231,8 @@ impl Provider {
             new_state,
             private: PRIVATE.into(),
             diagnostics,
-            legacy_type_system: request.type_name == OLD,
+            legacy_type_system: request.type_name == OLD
+                || std::env::var_os("REHEARSAL_LEGACY").is_some(),
             new_identity: None,
         }
     }
@@ -253,6 +257,10 @@ impl Provider {
         match fault {
             Some(Fault::FailBefore) => return Err(problem("rehearsed: nothing was done", None)),
             Some(Fault::CrashBefore) => crash(),
+            Some(Fault::FailWithPlan) => {
+                return Ok((sent(&state, &of), problem("rehearsed: upload failed", None)));
+            }
+            Some(Fault::Ignore) => return Ok((sent(&prior, &of), Vec::new())),
             _ => {}
         }
         let id = self.carried_out(change, &prior, object).await?;
@@ -268,6 +276,8 @@ impl Provider {
             Some(Fault::CrashAfter) => crash(),
             Some(Fault::Hang) => wait(&state).await,
             Some(Fault::FailAfter) => diagnostics = problem("rehearsed: it was done", None),
+            Some(Fault::LeaveUnknown) => set(&mut state, "comment", Value::Unknown),
+            Some(Fault::ReturnNull) => state = Value::Null,
             Some(Fault::Inconsistent) => {
                 set(&mut state, "name", Value::String("another".to_owned()));
             }

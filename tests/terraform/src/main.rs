@@ -7,6 +7,9 @@
 //! | `REHEARSAL_START` | how it fails at its start: `garbage`, `silent`, `panic`, or `old` for a protocol that nobody speaks any more |
 //! | `REHEARSAL_IDENTITY` | `none`: it can't say by what objects are known for good; `name`: neither, and it imports them by their names; `listed`: neither, and it lists them |
 //! | `REHEARSAL_TYPES` | so many more resource types, for schemas as large as those of the largest clouds |
+//! | `REHEARSAL_CREDENTIALS` | a file that is read at configuration; once its contents change, calls fail to authenticate |
+//! | `REHEARSAL_LEGACY` | if set, results of apply claim to come from the legacy SDK |
+//! | `REHEARSAL_SCHEMA_VERSION` | the schema version of `rehearsal_thing`; 1 by default |
 //! | `REHEARSAL_CALLS` | a file that gets a line for each call: the process, and the method |
 //!
 //! It knows nothing of Anneal but the crate that reads and writes values.

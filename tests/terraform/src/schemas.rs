@@ -145,7 +145,9 @@ fn thing(protocol: u32) -> Schema {
         blocks,
         description: "An object of the simulated cloud.".to_owned(),
     };
-    Schema { version: 1, block }
+    let version = std::env::var("REHEARSAL_SCHEMA_VERSION").ok();
+    let version = version.and_then(|it| it.parse().ok()).unwrap_or(1);
+    Schema { version, block }
 }
 
 fn plain<const N: usize>(attributes: [(&str, Attribute); N]) -> Schema {

@@ -2,5 +2,6 @@
 
 mod calls;
 mod keeping;
+mod restarts;
 mod stage;
 mod starting;

@@ -187,6 +187,14 @@ impl Stage {
         })
     }
 
+    /// The ids of the objects that were updated, once for each update.
+    pub(crate) fn updated(&self) -> Vec<String> {
+        self.done(|did| match did {
+            Did::Updated { id, .. } => Some(id),
+            _ => None,
+        })
+    }
+
     /// How many things were made before the first was deleted.
     pub(crate) fn made_before_a_deletion(&self) -> usize {
         let all = self.done(Some).into_iter();
@@ -223,8 +231,8 @@ fn variables_of(dir: &Path, position: usize) -> Variables {
     ]
 }
 
-/// Lays the provider out as Terraform's mirrors do.
-pub(crate) fn install(mirror: &Path, version: &str) {
+/// Lays the provider out as Terraform's mirrors do. Returns the path of the link to the program.
+pub(crate) fn install(mirror: &Path, version: &str) -> PathBuf {
     let platform = match std::env::consts::ARCH {
         "aarch64" => "linux_arm64",
         _ => "linux_amd64",
@@ -235,5 +243,6 @@ pub(crate) fn install(mirror: &Path, version: &str) {
         .join(platform);
     fs::create_dir_all(&dir).expect("a directory");
     let program = dir.join(format!("terraform-provider-rehearsal_v{version}"));
-    symlink(env!("CARGO_BIN_EXE_terraform-provider-rehearsal"), program).expect("a link");
+    symlink(env!("CARGO_BIN_EXE_terraform-provider-rehearsal"), &program).expect("a link");
+    program
 }

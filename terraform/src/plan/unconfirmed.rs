@@ -1,0 +1,167 @@
+//! Values that a failed update may or may not have applied.
+//!
+//! Providers built on the legacy SDK answer a failed update with the planned values, whether or not
+//! they reached the remote object. A refresh corrects the attributes that the provider can read
+//! back, but not a password or the hash of an uploaded file. For those, two states are stored: one
+//! that assumes the update had no effect, and an *unconfirmed* one that assumes it had. The next
+//! update is planned so that it writes every attribute in which the two differ.
+
+use crate::schema::Block;
+use crate::value::{Type, Value};
+
+/// The states involved in an update that returned an error.
+pub(crate) struct FailedUpdate<'a> {
+    /// The prior state that was sent to the provider.
+    pub(crate) prior: &'a Value,
+    /// `None` if the engine that planned the update has died.
+    pub(crate) planned: Option<&'a Value>,
+    /// The state that the provider returned along with the error.
+    pub(crate) returned: &'a Value,
+    /// The state and the unconfirmed state from before this attempt, if an earlier one failed too.
+    pub(crate) earlier: Option<[&'a Value; 2]>,
+}
+
+impl FailedUpdate<'_> {
+    /// Returns the state to store, and the unconfirmed state if that differs.
+    pub(crate) fn split(&self, block: &Block) -> (Value, Option<Value>) {
+        let mut state = self.returned.entries().clone();
+        let mut unconfirmed = state.clone();
+        for (name, returned) in self.returned.entries() {
+            let prior = self.prior.part(name);
+            let (stored, other) = if self.is_claimed(block, name) {
+                (prior, returned)
+            } else {
+                let was_unknown = self.planned.is_some_and(|it| it.part(name).is_unknown());
+                let is_lost = returned.is_unknown() || (was_unknown && returned.is_null());
+                let stored = if is_lost { prior } else { returned };
+                (stored, self.earlier_doubt(name, stored).unwrap_or(stored))
+            };
+            state.insert(name.clone(), stored.clone());
+            unconfirmed.insert(name.clone(), other.clone());
+        }
+        distinct(Value::Map(state), Value::Map(unconfirmed))
+    }
+
+    /// Whether the provider reports a planned change of this attribute as applied. The id, and
+    /// values that the provider generated during the call, are facts and not claims.
+    fn is_claimed(&self, block: &Block, name: &str) -> bool {
+        let prior = self.prior.part(name);
+        let was_planned = match self.planned.map(|planned| planned.part(name)) {
+            Some(planned) => !planned.is_unknown() && !planned.is_same(prior),
+            None => !block
+                .attributes
+                .get(name)
+                .is_some_and(|it| it.is_read_only()),
+        };
+        name != "id" && was_planned && !self.returned.part(name).is_same(prior)
+    }
+
+    /// The value other than `stored` that an earlier failure may have left in this attribute.
+    fn earlier_doubt(&self, name: &str, stored: &Value) -> Option<&Value> {
+        let [one, other] = self.earlier?.map(|state| state.part(name));
+        let differing = [one, other].into_iter().find(|it| !it.is_same(stored));
+        differing.filter(|_| !one.is_same(other))
+    }
+}
+
+/// Drops the doubts that a refresh has resolved. Both pairs are a state and its unconfirmed state.
+pub(crate) fn still_unconfirmed(before: [&Value; 2], refreshed: [&Value; 2]) -> Option<Value> {
+    let mut unconfirmed = refreshed[0].entries().clone();
+    for (name, value) in &mut unconfirmed {
+        if !before[0].part(name).is_same(before[1].part(name)) {
+            *value = refreshed[1].part(name).clone();
+        }
+    }
+    distinct(refreshed[0].clone(), Value::Map(unconfirmed)).1
+}
+
+/// The prior state from which a plan writes every unconfirmed value: `state` where `planned` changes
+/// it anyway, and `unconfirmed` elsewhere.
+pub(crate) fn prior_for_retry(
+    of: &Type,
+    state: &Value,
+    unconfirmed: &Value,
+    planned: &Value,
+) -> Value {
+    if state.is_same(planned) {
+        return unconfirmed.clone();
+    }
+    match (of, state, unconfirmed, planned) {
+        (Type::Object(types), Value::Map(_), Value::Map(_), Value::Map(_)) => {
+            let attributes = types.iter().map(|(name, of)| {
+                let [state, other, planned] = [state, unconfirmed, planned].map(|it| it.part(name));
+                (name.clone(), prior_for_retry(of, state, other, planned))
+            });
+            Value::Map(attributes.collect())
+        }
+        (Type::List(of), Value::List(items), Value::List(others), Value::List(planned))
+            if items.len() == others.len() && items.len() == planned.len() =>
+        {
+            let items = items.iter().zip(others).zip(planned);
+            let items = items.map(|((it, other), planned)| prior_for_retry(of, it, other, planned));
+            Value::List(items.collect())
+        }
+        _ => state.clone(),
+    }
+}
+
+fn distinct(state: Value, unconfirmed: Value) -> (Value, Option<Value>) {
+    let unconfirmed = (!unconfirmed.is_same(&state)).then_some(unconfirmed);
+    (state, unconfirmed)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value as Json, json};
+
+    use super::*;
+    use crate::schema::Nesting;
+    use crate::schema::examples::{block, nested, text};
+
+    fn value(json: Json) -> Value {
+        Value::from_json(&json).expect("a value")
+    }
+
+    #[test]
+    fn failed_update_keeps_generated_values_and_doubts_planned_ones() {
+        let prior = value(json!({"id": "1", "hash": "a", "key": "k1", "token": "t"}));
+        let mut planned = prior.entries().clone();
+        planned.insert("hash".to_owned(), Value::text("b"));
+        planned.extend(["key", "token"].map(|name| (name.to_owned(), Value::Unknown)));
+        let update = FailedUpdate {
+            prior: &prior,
+            planned: Some(&Value::Map(planned)),
+            returned: &value(json!({"id": "2", "hash": "b", "key": "k2", "token": null})),
+            earlier: None,
+        };
+        let with = |hash| value(json!({"id": "2", "hash": hash, "key": "k2", "token": "t"}));
+        assert_eq!(
+            update.split(&Block::default()),
+            (with("a"), Some(with("b")))
+        );
+    }
+
+    #[test]
+    fn doubt_survives_a_second_failure_that_returns_the_prior_state() {
+        let [old, new] = ["a", "b"].map(|hash| value(json!({ "hash": hash })));
+        let update = FailedUpdate {
+            prior: &old,
+            planned: Some(&new),
+            returned: &old,
+            earlier: Some([&old, &new]),
+        };
+        let split = update.split(&Block::default());
+        assert_eq!(split, (old.clone(), Some(new.clone())));
+    }
+
+    #[test]
+    fn retry_writes_unconfirmed_values_inside_a_block_that_changes_anyway() {
+        let login = block([("password", text()), ("user", text())], []);
+        let schema = block([], [("login", nested(Nesting::List, login))]);
+        let with = |user, password| value(json!({"login": [{"user": user, "password": password}]}));
+        let (state, unconfirmed) = (with("ann", "old"), with("ann", "new"));
+        let planned = with("bob", "old");
+        let prior = prior_for_retry(&schema.implied_type(), &state, &unconfirmed, &planned);
+        assert_eq!(prior, unconfirmed);
+    }
+}

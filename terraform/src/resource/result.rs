@@ -1,0 +1,122 @@
+//! Interprets a provider's response to `ApplyResourceChange`, following OpenTofu's rules.
+
+use anneal_provider::{Failure, FailureClass, Made, Verdict};
+
+use super::{Planned, Resource, There};
+use crate::plan::{FailedUpdate, result_faults};
+use crate::said::{class, complained, complaint};
+use crate::value::Value;
+use crate::wire::ApplyResourceChangeResponse;
+
+/// Why a create or an update that returned neither an error nor a state did not succeed.
+pub(super) const NO_STATE_RETURNED: &str = "the provider reported success but returned no state";
+
+impl Resource<'_> {
+    /// The outcome of a create (`before` is `None`) or an update.
+    pub(super) fn made(
+        &self,
+        key: &str,
+        before: Option<&There>,
+        planned: &Planned,
+        response: &ApplyResourceChangeResponse,
+    ) -> Result<Made, Failure> {
+        let error = complaint(&response.diagnostics);
+        let state = self.read_wire(response.new_state.as_ref());
+        let mut there = There {
+            state: state.map_err(after_effect)?,
+            unconfirmed: None,
+            private: response.private.clone(),
+            is_half_made: before.is_some_and(|it| it.is_half_made),
+            key: key.to_owned(),
+        };
+        let (class, message) = match &error {
+            Some(error) => (class(error), format!("{}: {error}", self.provider())),
+            None => match inconsistency(self, planned, &there.state, response) {
+                Some(fault) => (FailureClass::Permanent, self.inconsistent(&fault)),
+                None => return self.known_as(&there).map_err(after_effect),
+            },
+        };
+        match (before, &error) {
+            (None, Some(error)) if there.state.is_null() => {
+                return Err(complained(self.provider(), error));
+            }
+            // The object may exist. Creating another one without a probe could leak it.
+            (None, None) if there.state.is_null() => {
+                return Err(Failure::no_verdict(class, message));
+            }
+            (None, _) => there.is_half_made = true,
+            (Some(before), _) if there.state.is_null() => {
+                there.state = before.state.clone();
+                there.unconfirmed = before.unconfirmed.clone();
+                there.private = before.private.clone();
+            }
+            (Some(before), Some(_)) => {
+                let update = FailedUpdate {
+                    prior: &planned.prior,
+                    planned: Some(&planned.state),
+                    returned: &there.state,
+                    earlier: before.both_states(),
+                };
+                (there.state, there.unconfirmed) = update.split(&self.schema.block);
+            }
+            (Some(_), None) => {}
+        }
+        let left = self.known_as(&there).map_err(after_effect)?;
+        Err(Failure::left_behind(class, left, message))
+    }
+
+    /// Succeeds only if the provider confirms that the object is gone.
+    pub(super) fn deleted(&self, response: &ApplyResourceChangeResponse) -> Result<(), Failure> {
+        if let Some(error) = complaint(&response.diagnostics) {
+            let message = format!("{}: {error}", self.provider());
+            return Err(Failure::no_verdict(class(&error), message));
+        }
+        let state = self.read_wire(response.new_state.as_ref());
+        if state.map_err(after_effect)?.is_null() {
+            return Ok(());
+        }
+        let message = self.inconsistent("the object still has a state after its deletion");
+        Err(Failure::no_verdict(FailureClass::Permanent, message))
+    }
+
+    fn inconsistent(&self, fault: &str) -> String {
+        format!(
+            "{}: inconsistent result after apply for {}: {fault}. This is a bug in the provider; \
+             report it to the provider's maintainers",
+            self.provider(),
+            self.type_name
+        )
+    }
+}
+
+/// The first way in which a result without errors breaks the protocol. The legacy SDK cannot
+/// reproduce planned values exactly, so only missing and unknown values count against it.
+fn inconsistency(
+    resource: &Resource<'_>,
+    planned: &Planned,
+    state: &Value,
+    response: &ApplyResourceChangeResponse,
+) -> Option<String> {
+    if state.is_null() {
+        return Some(NO_STATE_RETURNED.to_owned());
+    }
+    if !state.is_wholly_known() {
+        let mut attributes = state.entries().iter();
+        let unknown = attributes.find(|(_, value)| !value.is_wholly_known());
+        let name = unknown.map_or("the state", |(name, _)| name.as_str());
+        return Some(format!("{name} is still unknown"));
+    }
+    if response.legacy_type_system {
+        return None;
+    }
+    let faults = result_faults(&resource.schema.block, &planned.state, state);
+    faults.into_iter().next()
+}
+
+/// Marks a failure that came after the provider acted, so that the object is probed.
+fn after_effect(failure: Failure) -> Failure {
+    Failure {
+        verdict: Verdict::Unknown,
+        ..failure
+    }
+}

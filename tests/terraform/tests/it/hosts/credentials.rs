@@ -1,0 +1,56 @@
+//! Files that providers and Terraform's settings read on the host.
+
+use std::fs;
+
+use anneal_tests::Anneal;
+
+use super::stage::{Stage, install};
+
+#[test]
+fn up_uses_a_renewed_credentials_file() {
+    let key = tempfile::NamedTempFile::new().unwrap();
+    let stage = Stage::new(
+        1,
+        &[("REHEARSAL_CREDENTIALS", key.path().to_str().unwrap())],
+    );
+    for value in [1, 2] {
+        fs::write(key.path(), format!("key-{value}")).unwrap();
+        let properties = format!("{{ name: it, value: {value} }}");
+        stage.declare(
+            "stack",
+            &format!("  it: {{ type: rehearsal_thing, properties: {properties} }}\n"),
+        );
+        stage.anneal().ok(&["up", "stack.yaml"]);
+    }
+    assert_eq!((stage.made().len(), stage.updated().len()), (1, 1));
+}
+
+#[test]
+fn missing_cli_config_file_only_warns() {
+    let dir = tempfile::tempdir().unwrap();
+    install(&dir.path().join("cache"), "1.0.0");
+    let template = "heat_template_version: 2021-04-16
+providers: { rehearsal: { source: anneal/rehearsal } }
+resources: { it: { type: rehearsal_thing, properties: { name: it } } }
+";
+    fs::write(dir.path().join("stack.yaml"), template).unwrap();
+    let variables = [
+        ("TF_CLI_CONFIG_FILE", "missing.tfrc"),
+        ("TF_PLUGIN_CACHE_DIR", "cache"),
+        ("ANNEAL_HOST_DIR", "host"),
+    ];
+    let variables = variables
+        .map(|(name, path)| (name.to_owned(), dir.path().join(path).display().to_string()));
+    let anneal = Anneal::in_dir(dir.path()).showing(variables.to_vec());
+    for command in [
+        &["validate", "stack.yaml"][..],
+        &["provider", "list", "--installed"],
+    ] {
+        let stderr = anneal.ok(command).err;
+        assert_eq!(
+            stderr.matches("warning: TF_CLI_CONFIG_FILE").count(),
+            1,
+            "{stderr}"
+        );
+    }
+}

@@ -1,0 +1,223 @@
+//! Failed and inconsistent applies, and states from newer providers.
+
+use std::fs;
+
+use anneal_test_support::write_executable;
+use anneal_tests::{PATIENCE, eventually};
+
+use super::stage::{Stage, install};
+
+const LEGACY: &[(&str, &str)] = &[("REHEARSAL_LEGACY", "1")];
+const UP: &[&str] = &["up", "stack.yaml"];
+const UPDATE: &[&str] = &["stack", "update", "stack", "-f", "stack.yaml"];
+
+impl Stage {
+    /// Declares one object, whose `fault` is active while the file `fault` exists. The provider cannot
+    /// read `comment` back from the cloud.
+    fn declare_faulty(&self, fault: &str, properties: &str) {
+        let file = self.path("fault");
+        let file = file.display();
+        let properties = format!("name: it, fault: {fault}, while_file: \"{file}\", {properties}");
+        let resource =
+            format!("  it: {{ type: rehearsal_thing, properties: {{ {properties} }} }}\n");
+        self.declare("stack", &resource);
+    }
+
+    fn enable_fault(&self) {
+        fs::write(self.path("fault"), "").unwrap();
+    }
+
+    fn disable_fault(&self) {
+        fs::remove_file(self.path("fault")).unwrap();
+    }
+
+    fn up_fails_with(&self, message: &str) {
+        let up = self.anneal().run(UP);
+        assert_eq!(up.code, 3, "{up:?}");
+        assert!(up.err.contains(message), "{up:?}");
+    }
+
+    /// Waits until the resource has failed `count` attempts.
+    fn wait_for_attempts(&self, count: usize) {
+        eventually("attempts have failed", PATIENCE, || {
+            let events = self
+                .anneal()
+                .run(&["stack", "events", "stack", "-o", "json"])
+                .out;
+            let failed = events.matches("upload failed").count();
+            (failed >= count).then_some(()).ok_or(events)
+        });
+    }
+}
+
+#[test]
+fn failed_update_stays_failed_until_it_is_applied() {
+    let mut stage = Stage::new(1, LEGACY);
+    stage.declare_faulty("fail_with_plan", "comment: old");
+    stage.anneal().ok(UP);
+    stage.enable_fault();
+    stage.declare_faulty("fail_with_plan", "comment: new");
+    stage.anneal().ok(UPDATE);
+    stage.wait_for_attempts(2);
+    let shown = stage.anneal().json(&["resource", "show", "stack", "it"]);
+    assert_eq!(shown.unwrap()["attributes"]["comment"], "old");
+
+    stage.cluster.members[0].kill();
+    stage.disable_fault();
+    stage.cluster.members[0].restart();
+    stage.converges("stack");
+    assert_eq!((stage.made().len(), stage.updated().len()), (1, 1));
+}
+
+#[test]
+fn reverting_a_failed_update_writes_the_old_value_again() {
+    let stage = Stage::new(1, LEGACY);
+    stage.declare_faulty("fail_with_plan", "comment: old");
+    stage.anneal().ok(UP);
+    stage.enable_fault();
+    stage.declare_faulty("fail_with_plan", "comment: new");
+    stage.anneal().ok(UPDATE);
+    stage.wait_for_attempts(1);
+    stage.declare_faulty("fail_with_plan", "comment: old");
+    stage.anneal().ok(UPDATE);
+    stage.wait_for_attempts(2);
+    stage.disable_fault();
+    stage.converges("stack");
+    assert_eq!((stage.made().len(), stage.updated().len()), (1, 1));
+}
+
+#[test]
+fn failed_update_that_a_refresh_confirms_is_not_repeated() {
+    let stage = Stage::new(1, &[]);
+    stage.declare_faulty("fail_after", "value: 1");
+    stage.anneal().ok(UP);
+    stage.enable_fault();
+    stage.declare_faulty("fail_after", "value: 2");
+    stage.anneal().ok(UP);
+    assert_eq!(stage.updated().len(), 1);
+}
+
+#[test]
+fn result_of_an_update_that_outlives_its_engine_is_kept() {
+    let mut stage = Stage::new(1, &[]);
+    stage.declare_faulty("hang", "comment: old");
+    stage.anneal().ok(UP);
+    stage.enable_fault();
+    stage.declare_faulty("hang", "comment: new");
+    stage.anneal().ok(UPDATE);
+    eventually("the update takes effect", PATIENCE, || {
+        stage.updated().pop().ok_or_else(|| "no update".to_owned())
+    });
+    stage.cluster.members[0].kill();
+    stage.disable_fault();
+    stage.cluster.members[0].restart();
+    stage.converges("stack");
+    assert_eq!(stage.updated().len(), 1);
+}
+
+#[test]
+fn inconsistent_create_fails_and_taints_the_object() {
+    let stage = Stage::new(1, &[]);
+    stage.enable_fault();
+    stage.declare_faulty("inconsistent", "value: 1");
+    stage.up_fails_with("inconsistent result after apply for rehearsal_thing: name: ");
+    stage.disable_fault();
+    stage.anneal().ok(UP);
+    assert_eq!((stage.made().len(), stage.deleted().len()), (2, 1));
+}
+
+#[test]
+fn inconsistent_update_fails_and_keeps_the_object() {
+    for (variables, fault, message) in [
+        (&[][..], "inconsistent", "\"another\""),
+        (LEGACY, "leave_unknown", "comment is still unknown"),
+        (LEGACY, "return_null", "returned no state"),
+    ] {
+        let stage = Stage::new(1, variables);
+        stage.declare_faulty(fault, "value: 1");
+        stage.anneal().ok(UP);
+        stage.enable_fault();
+        stage.declare_faulty(fault, "value: 2");
+        stage.up_fails_with(message);
+        stage.disable_fault();
+        stage.anneal().ok(UP);
+        assert_eq!((stage.made().len(), stage.deleted().len()), (1, 0));
+    }
+}
+
+#[test]
+fn legacy_sdk_may_deviate_from_its_plan() {
+    let stage = Stage::new(1, LEGACY);
+    stage.enable_fault();
+    stage.declare_faulty("inconsistent", "value: 1");
+    stage.anneal().ok(UP);
+    assert_eq!((stage.made().len(), stage.deleted().len()), (1, 0));
+}
+
+#[test]
+fn object_of_a_create_without_a_state_is_found_and_not_created_twice() {
+    let stage = Stage::new(1, &[]);
+    stage.enable_fault();
+    stage.declare_faulty("return_null@create", "value: 1");
+    stage.anneal().ok(UP);
+    let shown = stage.anneal().json(&["resource", "show", "stack", "it"]);
+    assert_eq!(
+        stage.made(),
+        [shown.unwrap()["physical_id"].as_str().unwrap()]
+    );
+}
+
+#[test]
+fn delete_that_returns_a_state_does_not_forget_the_object() {
+    let stage = Stage::new(1, &[]);
+    stage.enable_fault();
+    stage.declare_faulty("ignore@delete", "value: 1");
+    stage.anneal().ok(UP);
+    stage.anneal().ok(&["stack", "delete", "stack"]);
+    stage.is_explained(&["stack", "events", "stack"], &["still has a state"]);
+    stage.disable_fault();
+    eventually("the object is deleted", PATIENCE, || {
+        stage.deleted().pop().ok_or_else(|| "no delete".to_owned())
+    });
+}
+
+#[test]
+fn object_is_not_deleted_for_a_successor_that_cannot_be_planned() {
+    let stage = Stage::new(1, &[]);
+    stage.declare_faulty("none", "place: here");
+    stage.anneal().ok(UP);
+    stage.declare_faulty("reject_create", "place: there");
+    stage.anneal().ok(UPDATE);
+    stage.is_explained(
+        &["stack", "explain", "stack"],
+        &["cannot plan a new object"],
+    );
+    assert!(stage.deleted().is_empty());
+}
+
+#[test]
+fn older_provider_never_gets_the_state_of_a_newer_schema() {
+    let stage = Stage::new(1, &[]);
+    let newer = install(&stage.plugins(0), "1.1.0");
+    let provider = fs::read_link(&newer).unwrap();
+    fs::remove_file(&newer).unwrap();
+    let script = format!(
+        "#!/bin/sh\nREHEARSAL_SCHEMA_VERSION=2 exec '{}'\n",
+        provider.display()
+    );
+    write_executable(&newer, script.as_bytes());
+    let declare = |version: &str, value: u32| {
+        stage.declare_faulty("none", &format!("value: {value}"));
+        let file = stage.cluster.dir().join("stack.yaml");
+        let template = fs::read_to_string(&file).unwrap();
+        fs::write(file, template.replace("~> 1.0", version)).unwrap();
+    };
+    declare("1.1.0", 1);
+    stage.anneal().ok(UP);
+    declare("1.0.0", 2);
+    stage.up_fails_with("written by a newer provider version");
+    assert!(stage.updated().is_empty());
+    declare("1.1.0", 2);
+    stage.anneal().ok(UP);
+    assert_eq!((stage.made().len(), stage.updated().len()), (1, 1));
+}
