@@ -22,8 +22,13 @@ pub(crate) fn registry() -> Registry {
 fn built_in() -> Registry {
     let companion = Companion::this_program();
     let mut registry = Registry::built_in(&companion);
-    registry.set_hosts(Arc::new(TerraformProviders::new(&companion)));
+    registry.set_hosts(Arc::new(TerraformProviders::new(&companion, warn)));
     registry
+}
+
+/// Reports a problem with Terraform's settings on standard error, or in a member's log.
+pub(crate) fn warn(problem: &str) {
+    crate::output::note(&format!("warning: {problem}"));
 }
 
 /// The same, with an OpenStack that also acts with the rights that others have handed on.

@@ -110,7 +110,11 @@ pub(crate) async fn list(call: &Call) -> Outcome {
 }
 
 pub(super) fn places() -> Outcome<Places> {
-    Places::of_this_host(&default_host_dir()).map_err(refused)
+    let places = Places::of_this_host(&default_host_dir()).map_err(refused)?;
+    if let Some(problem) = places.warning() {
+        crate::providers::warn(problem);
+    }
+    Ok(places)
 }
 
 pub(super) fn refused(error: Error) -> Failure {
