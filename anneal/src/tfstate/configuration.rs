@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use anneal_terraform::language::{self, Block, Body, literal};
 use serde_json::{Map, Value as Json};
 
+use super::origins::Sources;
 use super::overrides;
 use super::variables::{Values, known};
 use crate::submission::as_utf8;
@@ -30,6 +31,8 @@ pub(crate) struct Configuration {
     versions: BTreeMap<String, String>,
     /// Outputs, with their expressions.
     pub(super) outputs: BTreeMap<String, String>,
+    /// The expressions that references are traced through.
+    pub(super) sources: Sources,
     /// An environment may say how providers are configured.
     pub(crate) is_said_elsewhere: bool,
     /// Files that were read.
@@ -113,6 +116,7 @@ impl Configuration {
             true => known(dir, &bodies, &mut self.notes),
             false => Values::new(),
         };
+        self.sources.add(path, &bodies, &values);
         for block in bodies.iter().flat_map(|body| &body.blocks) {
             match (block.kind.as_str(), block.labels.as_slice()) {
                 ("resource", [kind, name]) => {

@@ -5,69 +5,35 @@ use std::collections::{BTreeMap, BTreeSet};
 use anneal_client::v1;
 use anneal_terraform::Known;
 use anneal_terraform::state_file::{Instance, Output, Parts, Provider, Resource, StateFile, raw};
+use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 
-use super::ADDRESS;
+use super::addresses;
 use crate::exit::{Failure, Outcome};
 
 /// Old enough for every release that reads this form, and for the state not to seem newer than who reads it.
 const WRITTEN_BY: &str = "1.0.0";
-const USUAL_REGISTRY: &str = "registry.terraform.io";
 /// Terraform's own type, which nobody provides.
 const OWN_TYPE: &str = "terraform_data";
-
-/// A state, and what is not in it.
-pub(crate) struct Exported {
-    pub(crate) state: StateFile,
-    /// Resources that no provider of Terraform has.
-    pub(crate) left_out: Vec<String>,
-}
 
 /// The state file of an exported stack. It follows `before`, if there is one: what only Terraform knows stays.
 ///
 /// # Errors
 /// If something of it can't be said.
 pub(crate) fn state(
-    exported: &Json,
+    stack: &Stack,
     outputs: Vec<v1::Output>,
     before: Option<StateFile>,
-) -> Outcome<Exported> {
-    let stack = Stack::of(exported);
+) -> Outcome<StateFile> {
     let mut kept = Before::of(before);
-    let mut resources: Vec<Resource> = Vec::new();
-    let mut left_out = Vec::new();
-    for (name, resource) in &stack.resources {
-        let type_name = resource["type"].as_str().unwrap_or_default();
-        if type_name.contains("::") || type_name.is_empty() {
-            left_out.push(name.clone());
-            continue;
-        }
-        if stack.only_reads(name, type_name) {
-            continue;
-        }
-        let known: Option<Known> = serde_json::from_value(resource["resource_data"].clone()).ok();
-        let Some(known) = known else {
-            left_out.push(name.clone());
-            continue;
-        };
-        let parts = stack.parts(name, type_name);
-        let provider = stack.provider(name, type_name).to_string();
-        let instance = stack.instance(name, known, &parts, &mut kept)?;
-        let is_it = |it: &&mut Resource| {
-            it.module == parts.module && it.kind == parts.kind && it.name == parts.name
-        };
-        match resources.iter_mut().find(is_it) {
-            Some(resource) => resource.instances.push(instance),
-            None => resources.push(Resource {
-                module: parts.module,
-                mode: "managed".to_owned(),
-                kind: parts.kind,
-                name: parts.name,
-                each: None,
-                provider,
-                instances: vec![instance],
-            }),
-        }
+    let mut resources: BTreeMap<String, Resource> = BTreeMap::new();
+    for (name, object) in &stack.managed {
+        let instance = stack.instance(name, object, &mut kept)?;
+        let block = resources.entry(addresses::block_of(&object.parts));
+        block
+            .or_insert_with(|| object.block())
+            .instances
+            .push(instance);
     }
     let mut state = kept.follow(stack.lineage());
     for output in outputs {
@@ -87,7 +53,7 @@ pub(crate) fn state(
         };
         state.outputs.insert(output.name, now);
     }
-    for resource in resources {
+    for resource in resources.into_values() {
         let is_it = |it: &&mut Resource| {
             it.mode == resource.mode
                 && it.address() == resource.address()
@@ -99,18 +65,13 @@ pub(crate) fn state(
             None => state.resources.push(resource),
         }
     }
-    Ok(Exported { state, left_out })
+    Ok(state)
 }
 
 /// Why the state of an exported stack can't take the place of this one, if it can't: objects would be forgotten.
-pub(crate) fn is_of_others(exported: &Json, before: &StateFile) -> Option<String> {
-    let stack = Stack::of(exported);
-    let own = stack.resources.iter().map(|(name, resource)| {
-        let parts = stack.parts(name, resource["type"].as_str().unwrap_or_default());
-        let known = resource["resource_data"]["attributes"].as_str();
-        let known: Json = serde_json::from_str(known.unwrap_or_default()).unwrap_or_default();
-        (parts.address(), known["id"].clone())
-    });
+pub(crate) fn is_of_others(stack: &Stack, before: &StateFile) -> Option<String> {
+    let own = stack.managed.values();
+    let own = own.map(|it| (it.parts.address(), it.values()["id"].clone()));
     let own: BTreeMap<String, Json> = own.collect();
     let (mut lacking, mut same, mut others) = (Vec::new(), 0_usize, 0_usize);
     let managed = before.resources.iter();
@@ -134,22 +95,110 @@ pub(crate) fn is_of_others(exported: &Json, before: &StateFile) -> Option<String
     })
 }
 
-/// An exported stack.
-struct Stack<'a> {
-    id: &'a str,
-    template: &'a Json,
-    resources: BTreeMap<String, &'a Json>,
+/// The compiled facts about a resource, from its `terraform` field in the export.
+#[derive(Deserialize)]
+struct Facts {
+    /// The resource only refers to its object (`external_id`).
+    external: bool,
+    /// The address in the resource's metadata.
+    address: Option<String>,
+    /// The provider's name in the template, such as `aws.west`.
+    provider: Option<String>,
+    source: Option<String>,
+    /// The resources that this one depends on directly.
+    requires: Vec<String>,
+    create_first: bool,
+    /// JSON pointers to the sensitive properties.
+    sensitive: Vec<String>,
 }
 
-impl<'a> Stack<'a> {
-    fn of(exported: &'a Json) -> Self {
-        let resources = exported["resources"].as_object();
-        let resources = resources.into_iter().flatten();
-        Self {
-            id: exported["id"].as_str().unwrap_or_default(),
-            template: &exported["template"],
-            resources: resources.map(|(name, it)| (name.clone(), it)).collect(),
+/// An object that goes into the state file.
+struct Managed {
+    parts: Parts,
+    provider: Provider,
+    known: Known,
+}
+
+impl Managed {
+    fn values(&self) -> Json {
+        serde_json::from_str(&self.known.attributes).unwrap_or_default()
+    }
+
+    /// The object's `resource` block, without instances.
+    fn block(&self) -> Resource {
+        Resource {
+            module: self.parts.module.clone(),
+            mode: "managed".to_owned(),
+            kind: self.parts.kind.clone(),
+            name: self.parts.name.clone(),
+            each: None,
+            provider: self.provider.to_string(),
+            instances: Vec::new(),
         }
+    }
+}
+
+/// An exported stack. Maps are keyed by resource name, which is a path inside nested templates.
+#[derive(Default)]
+pub(crate) struct Stack {
+    id: String,
+    facts: BTreeMap<String, Facts>,
+    managed: BTreeMap<String, Managed>,
+    /// Resources that have no object of a Terraform provider.
+    pub(crate) left_out: Vec<String>,
+}
+
+impl Stack {
+    /// Selects the objects that the stack owns.
+    ///
+    /// # Errors
+    /// If the export lacks facts about an object, or two addresses conflict.
+    pub(crate) fn read(exported: &Json) -> Outcome<Self> {
+        let mut stack = Self {
+            id: exported["id"].as_str().unwrap_or_default().to_owned(),
+            ..Self::default()
+        };
+        for (name, resource) in exported["resources"].as_object().into_iter().flatten() {
+            if let Ok(facts) = Facts::deserialize(&resource["terraform"]) {
+                stack.facts.insert(name.clone(), facts);
+            }
+            if let Some(type_name) = resource["type"].as_str() {
+                stack.add(name, type_name, &resource["resource_data"])?;
+            }
+        }
+        let all = stack.managed.iter();
+        addresses::check(all.map(|(name, it)| (name.as_str(), &it.parts, &it.provider)))?;
+        Ok(stack)
+    }
+
+    fn add(&mut self, name: &str, type_name: &str, data: &Json) -> Outcome {
+        let facts = self.facts.get(name);
+        // Terraform would own, and eventually delete, an object that the stack only reads.
+        if type_name.starts_with("data.") || facts.is_some_and(|it| it.external) {
+            return Ok(());
+        }
+        let known = Known::deserialize(data).ok();
+        let Some(known) = known.filter(|_| !type_name.contains("::")) else {
+            self.left_out.push(name.to_owned());
+            return Ok(());
+        };
+        let found = facts.and_then(|it| Some((it, it.provider.as_ref()?, it.source.as_ref()?)));
+        let Some((facts, provider, source)) = found else {
+            return Err(Failure::refused_with(
+                format!("cannot export {name}: the member did not report its provider"),
+                "upgrade the members to the release of this command, and export again",
+            ));
+        };
+        let object = Managed {
+            parts: addresses::address_of(name, type_name, facts.address.as_deref()),
+            provider: Provider {
+                source: source.clone(),
+                alias: provider.split_once('.').map(|(_, alias)| alias.to_owned()),
+            },
+            known,
+        };
+        self.managed.insert(name.to_owned(), object);
+        Ok(())
     }
 
     /// The same for all states of this stack, in the form of a UUID.
@@ -170,70 +219,18 @@ impl<'a> Stack<'a> {
         .join("-")
     }
 
-    fn declared(&self, name: &str) -> &Json {
-        &self.template["resources"][name]
-    }
-
-    /// Whether the object is somebody else's: in a state, Terraform would take it for its own, and delete it.
-    fn only_reads(&self, name: &str, type_name: &str) -> bool {
-        type_name.starts_with("data.") || !self.declared(name)["external_id"].is_null()
-    }
-
-    /// By what Terraform knew it, or would.
-    fn parts(&self, name: &str, type_name: &str) -> Parts {
-        let known = self.declared(name)["metadata"][ADDRESS].as_str();
-        let known = known.and_then(Parts::of);
-        known.filter(|it| it.kind == type_name).unwrap_or_else(|| {
-            let legal = |c: char| {
-                if c.is_alphanumeric() || c == '-' {
-                    c
-                } else {
-                    '_'
-                }
-            };
-            let mut name: String = name.chars().map(legal).collect();
-            // No name begins with a digit there.
-            if !name.starts_with(|c: char| c.is_alphabetic() || c == '_') {
-                name.insert(0, '_');
-            }
-            Parts {
-                module: None,
-                kind: type_name.to_owned(),
-                name,
-                key: None,
-            }
-        })
-    }
-
-    fn provider(&self, name: &str, type_name: &str) -> Provider {
-        let usual = type_name.split('_').next().unwrap_or_default();
-        let called = self.declared(name)["provider"].as_str().unwrap_or(usual);
-        let source = self.template["providers"][called]["source"].as_str();
-        let source = source.unwrap_or(usual);
-        let source = match source.split('/').count() {
-            1 => format!("{USUAL_REGISTRY}/hashicorp/{source}"),
-            2 => format!("{USUAL_REGISTRY}/{source}"),
-            _ => source.to_owned(),
-        };
-        let alias = called.split_once('.').map(|(_, alias)| alias.to_owned());
-        Provider { source, alias }
-    }
-
-    fn instance(
-        &self,
-        name: &str,
-        known: Known,
-        parts: &Parts,
-        before: &mut Before,
-    ) -> Outcome<Instance> {
-        let declared = self.declared(name);
-        let attributes = raw(known.attributes).map_err(|error| {
+    fn instance(&self, name: &str, object: &Managed, before: &mut Before) -> Outcome<Instance> {
+        let Managed { known, parts, .. } = object;
+        let attributes = raw(known.attributes.clone()).map_err(|error| {
             Failure::refused(format!("the state of {name} can't be read: {error}"))
         })?;
-        let hidden = declared["properties"].as_object().into_iter().flatten();
-        let hidden =
-            hidden.filter(|(_, value)| value.get("get_param").is_some_and(|it| self.hides(it)));
-        let hidden = hidden.map(|(name, _)| json!([{ "type": "get_attr", "value": name }]));
+        let facts = self.facts.get(name);
+        let values = object.values();
+        let pointers = facts.into_iter().flat_map(|it| &it.sensitive);
+        // Only whole attributes are marked, and write-only ones are not in the state.
+        let hidden = pointers.filter_map(|pointer| pointer.strip_prefix('/'));
+        let hidden = hidden.filter(|name| !values[*name].is_null());
+        let hidden = hidden.map(|name| json!([{ "type": "get_attr", "value": name }]));
         Ok(Instance {
             index_key: parts.key.clone(),
             status: known.half_made.then(|| "tainted".to_owned()),
@@ -243,70 +240,25 @@ impl<'a> Stack<'a> {
                 .sensitive
                 .remove(&parts.address())
                 .unwrap_or_else(|| hidden.collect()),
-            private: Some(known.private).filter(|it| !it.is_empty()),
-            dependencies: self.dependencies(name),
-            create_before_destroy: declared["replacement_policy"] == "create_first",
+            private: Some(known.private.clone()).filter(|it| !it.is_empty()),
+            dependencies: self.dependencies(name, object),
+            create_before_destroy: facts.is_some_and(|it| it.create_first),
             ..Instance::default()
         })
     }
 
-    fn hides(&self, parameter: &Json) -> bool {
-        let parameter = parameter.as_str().unwrap_or_default();
-        self.template["parameters"][parameter]["hidden"] == true
-    }
-
-    /// Addresses of all that it refers to, also by way of others.
-    fn dependencies(&self, name: &str) -> Vec<String> {
+    /// The addresses of the blocks that the resource `name` depends on, transitively.
+    fn dependencies(&self, name: &str, object: &Managed) -> Vec<String> {
         let mut found = BTreeSet::new();
-        let mut open = vec![name.to_owned()];
+        let mut open = vec![name];
         while let Some(name) = open.pop() {
-            let mut named = Vec::new();
-            references(self.declared(&name), &mut named);
-            open.extend(named.into_iter().filter(|it| found.insert(it.clone())));
+            let required = self.facts.get(name).into_iter().flat_map(|it| &it.requires);
+            open.extend(required.map(String::as_str).filter(|it| found.insert(*it)));
         }
-        found.remove(name);
-        let addresses = found.iter().filter_map(|name| {
-            let type_name = self.resources.get(name)?["type"].as_str()?;
-            let is_theirs = !type_name.contains("::") && !self.only_reads(name, type_name);
-            is_theirs.then(|| {
-                let parts = self.parts(name, type_name);
-                let resource = Resource {
-                    module: parts.module,
-                    mode: "managed".to_owned(),
-                    kind: parts.kind,
-                    name: parts.name,
-                    each: None,
-                    provider: String::new(),
-                    instances: Vec::new(),
-                };
-                resource.address()
-            })
-        });
-        addresses.collect::<BTreeSet<_>>().into_iter().collect()
-    }
-}
-
-/// Resources that a piece of a template names.
-fn references(value: &Json, found: &mut Vec<String>) {
-    match value {
-        Json::Array(items) => items.iter().for_each(|item| references(item, found)),
-        Json::Object(entries) => {
-            for (key, value) in entries {
-                match (key.as_str(), value) {
-                    ("get_resource" | "depends_on", Json::String(name)) => found.push(name.clone()),
-                    ("depends_on", Json::Array(names)) => {
-                        found.extend(names.iter().filter_map(Json::as_str).map(str::to_owned));
-                    }
-                    ("get_attr", Json::Array(path)) => {
-                        let name = path.first().and_then(Json::as_str);
-                        found.extend(name.map(str::to_owned));
-                        references(value, found);
-                    }
-                    _ => references(value, found),
-                }
-            }
-        }
-        _ => {}
+        let objects = found.into_iter().filter_map(|name| self.managed.get(name));
+        let mut addresses: BTreeSet<String> = objects.map(|it| it.block().address()).collect();
+        addresses.remove(&object.block().address());
+        addresses.into_iter().collect()
     }
 }
 

@@ -2,10 +2,12 @@
 //!
 //! Pure, but for the schemas that providers are asked for. Knows nothing of clusters.
 
+mod addresses;
 pub(crate) mod configuration;
 pub(crate) mod export;
 mod names;
 mod object;
+mod origins;
 mod overrides;
 mod properties;
 mod provider_config;

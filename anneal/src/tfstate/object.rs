@@ -23,6 +23,10 @@ pub(crate) struct Object {
     pub(crate) address: String,
     /// The same without what tells objects of one block apart.
     pub(super) resource: String,
+    /// The module instance that contains the object; `None` for the root module.
+    pub(super) module: Option<String>,
+    /// The `count` index or `for_each` key.
+    pub(super) key: Option<Json>,
     /// Its type.
     pub(crate) type_name: String,
     /// Who provides it.
@@ -182,6 +186,8 @@ async fn object(
         name,
         address,
         resource: address_of_block,
+        module: resource.module.clone(),
+        key: instance.index_key.clone(),
         type_name: resource.kind.clone(),
         provider,
         schema,

@@ -4,6 +4,8 @@ use anneal_terraform::schema::{Attribute, AttributeKind, Block, NestedBlock, Nes
 use anneal_terraform::value::Type;
 use serde_json::{Map, Value as Json, json};
 
+use super::origins::Step;
+
 /// How much of a property is said.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Extent {
@@ -29,8 +31,10 @@ type Within<'f, S> = dyn Fn(&mut S, &str, &Map<String, Json>) -> Map<String, Jso
 pub(super) struct Saying<'a> {
     /// What the names of its parameters begin with.
     pub(super) name: &'a str,
-    /// The reference that stands for a text of a property, if it is without doubt one.
-    pub(super) refers: &'a dyn Fn(&str, &str) -> Option<Json>,
+    /// Returns the reference that the source has for the string at a path, if any.
+    pub(super) refers: &'a dyn Fn(&[Step], &str) -> Option<Json>,
+    /// The path from the resource to the value being written.
+    pub(super) steps: Vec<Step>,
     /// Those of all objects so far: no two have the same parameter.
     pub(super) secrets: Vec<Secret>,
 }
@@ -48,13 +52,27 @@ impl Saying<'_> {
             return None;
         }
         if let Some(attribute) = block.attributes.get(name) {
-            return self.attribute(name, attribute, value, (extent, is_secret));
+            return self.named(name, |it| {
+                it.attribute(name, attribute, value, (extent, is_secret))
+            });
         }
         let nested = block.blocks.get(name)?;
         match is_secret {
             true => Some(self.secret(name, value.clone())),
-            false => self.blocks(name, nested, value, extent),
+            false => self.named(name, |it| it.blocks(name, nested, value, extent)),
         }
+    }
+
+    /// Runs `write` for the part of the current value that `step` selects.
+    fn at<T>(&mut self, step: Step, write: impl FnOnce(&mut Self) -> T) -> T {
+        self.steps.push(step);
+        let written = write(self);
+        self.steps.pop();
+        written
+    }
+
+    fn named<T>(&mut self, name: &str, write: impl FnOnce(&mut Self) -> T) -> T {
+        self.at(Step::Name(name.to_owned()), write)
     }
 
     fn attribute(
@@ -78,7 +96,7 @@ impl Saying<'_> {
             return Some(self.secret(path, value.clone()));
         }
         match &attribute.kind {
-            AttributeKind::Value(of) => Some(self.value((path, of), value, extent)),
+            AttributeKind::Value(of) => Some(self.value(of, value, extent)),
             AttributeKind::Nested {
                 nesting,
                 attributes,
@@ -87,7 +105,9 @@ impl Saying<'_> {
                     let said = attributes.iter().filter_map(|(name, attribute)| {
                         let value = values.get(name)?;
                         let path = format!("{at}_{name}");
-                        let value = saying.attribute(&path, attribute, value, (extent, false))?;
+                        let value = saying.named(name, |it| {
+                            it.attribute(&path, attribute, value, (extent, false))
+                        })?;
                         Some((name.clone(), value))
                     });
                     said.collect()
@@ -113,18 +133,25 @@ impl Saying<'_> {
             let said = names.filter_map(|name| {
                 let value = values.get(name)?;
                 let path = format!("{at}_{name}");
-                let value = match (block.attributes.get(name), block.blocks.get(name)) {
-                    (Some(attribute), _) => {
-                        saying.attribute(&path, attribute, value, (extent, false))
+                let value = saying.named(name, |saying| {
+                    match (block.attributes.get(name), block.blocks.get(name)) {
+                        (Some(attribute), _) => {
+                            saying.attribute(&path, attribute, value, (extent, false))
+                        }
+                        (_, Some(nested)) => saying.blocks(&path, nested, value, extent),
+                        _ => None,
                     }
-                    (_, Some(nested)) => saying.blocks(&path, nested, value, extent),
-                    _ => None,
-                };
+                });
                 Some((name.clone(), value?))
             });
             said.collect()
         };
-        let said = self.items(path, nested.nesting, value, &within);
+        let write = |it: &mut Self| it.items(path, nested.nesting, value, &within);
+        let said = match nested.nesting {
+            // The source has a list of blocks even where the state has a single object.
+            Nesting::Single | Nesting::Group => self.at(Step::Element(None), write),
+            _ => write(self),
+        };
         // Where there can be but one, it need not be a list.
         Some(match said {
             Json::Array(mut items) if nested.max_items == 1 && items.len() == 1 => {
@@ -149,7 +176,11 @@ impl Saying<'_> {
                 let said = items.iter().map(|(key, item)| {
                     let item = item.as_object().cloned().unwrap_or_default();
                     let path = format!("{path}_{key}");
-                    (key.clone(), Json::Object(within(self, &path, &item)))
+                    let step = Step::Element(Some(key.as_str().into()));
+                    (
+                        key.clone(),
+                        Json::Object(self.at(step, |it| within(it, &path, &item))),
+                    )
                 });
                 Json::Object(said.collect())
             }
@@ -161,7 +192,8 @@ impl Saying<'_> {
                         true => format!("{path}_{at}"),
                         false => path.to_owned(),
                     };
-                    Json::Object(within(self, &path, &item))
+                    let step = Step::Element((nesting == Nesting::List).then(|| at.into()));
+                    Json::Object(self.at(step, |it| within(it, &path, &item)))
                 });
                 Json::Array(said.collect())
             }
@@ -171,16 +203,17 @@ impl Saying<'_> {
     }
 
     /// A value with the references that are in it. Maps of texts are labels, in which the same text is no reference.
-    fn value(&self, (name, of): (&str, &Type), value: &Json, extent: Extent) -> Json {
+    fn value(&mut self, of: &Type, value: &Json, extent: Extent) -> Json {
         match (of, value) {
             (Type::String | Type::Dynamic, Json::String(text)) => {
-                (self.refers)(name, text).unwrap_or_else(|| value.clone())
+                (self.refers)(&self.steps, text).unwrap_or_else(|| value.clone())
             }
-            (Type::List(of) | Type::Set(of), Json::Array(items)) => {
-                let items = items.iter();
-                items
-                    .map(|item| self.value((name, of), item, extent))
-                    .collect()
+            (Type::List(each) | Type::Set(each), Json::Array(items)) => {
+                let items = items.iter().enumerate().map(|(at, item)| {
+                    let step = Step::Element(matches!(of, Type::List(_)).then(|| at.into()));
+                    self.at(step, |it| it.value(each, item, extent))
+                });
+                items.collect()
             }
             (Type::Object(attributes), Json::Object(values)) => {
                 // A port 0 means something.
@@ -191,7 +224,7 @@ impl Saying<'_> {
                 let said = values.iter().filter(|(_, value)| is_said(value));
                 let said = said.map(|(name, value)| {
                     let value = match attributes.get(name) {
-                        Some(of) => self.value((name, of), value, extent),
+                        Some(of) => self.named(name, |it| it.value(of, value, extent)),
                         None => value.clone(),
                     };
                     (name.clone(), value)

@@ -19,7 +19,7 @@ pub(crate) struct Programs {
 impl Programs {
     pub(crate) fn new() -> Self {
         Self {
-            providers: TerraformProviders::new(&Companion::this_program()),
+            providers: TerraformProviders::new(&Companion::this_program(), crate::providers::warn),
             chosen: BTreeMap::new(),
         }
     }

@@ -1,27 +1,24 @@
-//! Which values of an object come from others: those that Terraform says it depends on, where one of them alone has the same value.
+//! Decides which values of an imported object become references, and which dependencies remain.
+//!
+//! A value becomes a reference only if the `.tf` source has that reference and the state agrees.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 
 use serde_json::{Value as Json, json};
 
 use super::object::Object;
+use super::origins::{Sources, Step, Target};
 
-/// Shorter texts are the same by chance.
-const TELLING_CHARACTERS: usize = 4;
-/// So are short numbers, and whatever else a provider says of an object.
-const TELLING_DETAIL: usize = 8;
-
-/// What objects offer to others, and who depends on whom.
+/// The imported objects, indexed for resolving references.
 pub(super) struct References<'a> {
     objects: &'a [Object],
     /// The objects of each block of the configuration.
     by_resource: HashMap<&'a str, Vec<usize>>,
-    /// For each object, values that nobody could have configured, and the attribute that has them.
-    offers: Vec<HashMap<String, String>>,
+    sources: &'a Sources,
 }
 
 impl<'a> References<'a> {
-    pub(super) fn of(objects: &'a [Object]) -> Self {
+    pub(super) fn of(objects: &'a [Object], sources: &'a Sources) -> Self {
         let mut by_resource: HashMap<&str, Vec<usize>> = HashMap::new();
         for (at, object) in objects.iter().enumerate() {
             by_resource.entry(&object.resource).or_default().push(at);
@@ -29,7 +26,7 @@ impl<'a> References<'a> {
         Self {
             objects,
             by_resource,
-            offers: objects.iter().map(offers).collect(),
+            sources,
         }
     }
 
@@ -41,49 +38,63 @@ impl<'a> References<'a> {
         required.flatten().copied().filter(|it| *it != at).collect()
     }
 
-    /// For an object: finds what stands for a text, and notes whom it refers to.
-    pub(super) fn finder(&self, at: usize) -> BTreeMap<&str, Option<(usize, &str)>> {
-        let mut found: BTreeMap<&str, Option<(usize, &str)>> = BTreeMap::new();
-        for required in self.required(at) {
-            let offers = self.offers.get(required).into_iter().flatten();
-            for (value, attribute) in offers {
-                // Two that have the same leave a doubt.
-                let entry = found.entry(value).or_insert(Some((required, attribute)));
-                if entry.is_some_and(|(other, _)| other != required) {
-                    *entry = None;
-                }
+    /// The object that the string `text` at `path` of object `at` refers to, with the reference in
+    /// template syntax.
+    pub(super) fn of_argument(
+        &self,
+        at: usize,
+        path: &[Step],
+        text: &str,
+    ) -> Option<(usize, Json)> {
+        let object = self.objects.get(at)?;
+        let key = object.key.as_ref();
+        let mut targets = self.sources.of_argument(&object.resource, key, path, text);
+        // A reference that the state does not know has not been applied yet.
+        targets.retain(|it| {
+            it.resource != object.resource && object.dependencies.contains(&it.resource)
+        });
+        self.resolve(&targets, object.module.as_deref(), text)
+    }
+
+    /// The reference, in template syntax, for the string `text` at `path` of an output.
+    pub(super) fn of_output(&self, name: &str, path: &[Step], text: &str) -> Option<Json> {
+        let targets = self.sources.of_output(name, path, text);
+        Some(self.resolve(&targets, None, text)?.1)
+    }
+
+    /// The only object among `targets` that has the value `text`. Instances of one module have the same
+    /// source, so the objects in the referrer's own instance `module` take precedence.
+    fn resolve(
+        &self,
+        targets: &[Target],
+        module: Option<&str>,
+        text: &str,
+    ) -> Option<(usize, Json)> {
+        let mut found = Vec::new();
+        for target in targets.iter().filter(|_| !text.is_empty()) {
+            let instances = self.by_resource.get(target.resource.as_str());
+            let instances = instances.into_iter().flatten();
+            let instances = instances.filter_map(|at| Some((*at, self.objects.get(*at)?, target)));
+            let mut matches: Vec<_> = instances
+                .filter(|(_, it, _)| provides(it, target, text))
+                .collect();
+            if matches
+                .iter()
+                .any(|(_, it, _)| it.module.as_deref() == module)
+            {
+                matches.retain(|(_, it, _)| it.module.as_deref() == module);
             }
+            found.append(&mut matches);
         }
+        let &(at, object, target) = found.first()?;
+        let reference = match target.attribute.as_str() {
+            "id" => json!({ "get_resource": object.name }),
+            other => json!({ "get_attr": [object.name, other] }),
+        };
         found
-    }
-
-    /// The same among all objects, for outputs: nothing says what these depend on.
-    pub(super) fn anywhere(&self) -> BTreeMap<&str, Option<(usize, &str)>> {
-        let mut found: BTreeMap<&str, Option<(usize, &str)>> = BTreeMap::new();
-        for (at, offers) in self.offers.iter().enumerate() {
-            for (value, attribute) in offers {
-                let entry = found.entry(value).or_insert(Some((at, attribute)));
-                if entry.is_some_and(|(other, _)| other != at) {
-                    *entry = None;
-                }
-            }
-        }
-        found
-    }
-
-    /// Whether a property can mean one of them by a text.
-    pub(super) fn is_meant(&self, at: usize, property: &str, text: &str) -> bool {
-        let object = self.objects.get(at);
-        object.is_some_and(|object| is_meant(object, property, text))
-    }
-
-    /// A reference in the words of templates.
-    pub(super) fn said(&self, (at, attribute): (usize, &str)) -> Option<Json> {
-        let name = &self.objects.get(at)?.name;
-        Some(match attribute {
-            "id" => json!({ "get_resource": name }),
-            other => json!({ "get_attr": [name, other] }),
-        })
+            .iter()
+            .all(|(other, ..)| *other == at)
+            .then_some((at, reference))
     }
 
     /// Whom each object has to name as what it depends on, since no value of it says so. `referred`: whom it refers to.
@@ -135,44 +146,12 @@ impl<'a> References<'a> {
     }
 }
 
-/// Its id, and whatever else only the provider can have said. Of one that comes twice the id counts, then the name that sorts first.
-fn offers(object: &Object) -> HashMap<String, String> {
-    let mut offers = HashMap::new();
-    let is_id = |name: &str| name == "id";
-    let attributes = object.schema.block.attributes.iter();
-    let mut names: Vec<&str> = attributes
-        .filter(|(name, it)| is_id(name) || (it.is_read_only() && !it.sensitive))
-        .map(|(name, _)| name.as_str())
-        .filter(|name| !object.sensitive.contains(*name))
-        .collect();
-    names.sort_by_key(|name| (!is_id(name), *name != "arn", *name));
-    for name in names {
-        if let Some(Json::String(value)) = object.values.get(name)
-            && is_telling(value, is_id(name))
-        {
-            offers.entry(value.clone()).or_insert(name.to_owned());
-        }
-    }
-    offers
-}
-
-fn is_telling(value: &str, is_id: bool) -> bool {
-    let length = value.chars().count();
-    let is_number = value.chars().all(|it| it.is_ascii_digit());
-    match is_id && !is_number {
-        true => length >= TELLING_CHARACTERS,
-        false => length >= TELLING_DETAIL && !is_word(value),
-    }
-}
-
-/// `default`, `main`: many things are called so.
-fn is_word(value: &str) -> bool {
-    value.chars().all(char::is_alphabetic)
-}
-
-/// Whether a property can mean an object by a text. A word alone does only if the property is called as the object's type:
-/// `key_name` and `aws_key_pair`.
-fn is_meant(object: &Object, property: &str, text: &str) -> bool {
-    let mut words = property.split('_');
-    !is_word(text) || words.any(|word| object.type_name.split('_').any(|part| part == word))
+/// Whether `object` is the instance that `target` selects, and has the non-sensitive value `text` there.
+fn provides(object: &Object, target: &Target, text: &str) -> bool {
+    let name = &target.attribute;
+    let attribute = object.schema.block.attributes.get(name);
+    object.values.get(name).and_then(Json::as_str) == Some(text)
+        && (target.key.is_none() || target.key == object.key)
+        && attribute.is_some_and(|it| !it.sensitive)
+        && !object.sensitive.contains(name)
 }

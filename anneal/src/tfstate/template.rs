@@ -10,6 +10,7 @@ use serde_json::{Map, Value as Json, json};
 use super::ADDRESS;
 use super::configuration::Configuration;
 use super::object::Object;
+use super::origins::Step;
 use super::properties::{Saying, Secret};
 use super::provider_config::{said_of, terraform_name};
 use super::references::References;
@@ -76,23 +77,23 @@ pub(crate) fn template(
             ));
         }
     }
-    let references = References::of(objects);
+    written
+        .notes
+        .extend(note_on_missing_source(objects, configuration));
+    let references = References::of(objects, &configuration.sources);
     let mut referred = Vec::with_capacity(objects.len());
     let mut properties = Vec::with_capacity(objects.len());
     for (at, object) in objects.iter().enumerate() {
-        let found = references.finder(at);
         let whom = RefCell::new(BTreeSet::new());
-        let refers = |property: &str, text: &str| {
-            let reference = (*found.get(text)?)?;
-            if !references.is_meant(reference.0, property, text) {
-                return None;
-            }
-            whom.borrow_mut().insert(reference.0);
-            references.said(reference)
+        let refers = |path: &[Step], text: &str| {
+            let (target, reference) = references.of_argument(at, path, text)?;
+            whom.borrow_mut().insert(target);
+            Some(reference)
         };
         let mut saying = Saying {
             name: &object.name,
             refers: &refers,
+            steps: Vec::new(),
             secrets: std::mem::take(&mut written.secrets),
         };
         let mut said = ask_for_write_only(object, &mut parameters);
@@ -169,12 +170,7 @@ fn said_properties(object: &Object, saying: &mut Saying<'_>) -> Map<String, Json
         let is_secret = object.sensitive.contains(name);
         let block = &object.schema.block;
         if let Some(value) = saying.property(block, name, value, (*extent, is_secret)) {
-            // Whatever comes from another resource was asked for.
-            let refers = value
-                .get("get_resource")
-                .or(value.get("get_attr"))
-                .is_some();
-            let into = match object.doubtful.contains(name) && !refers {
+            let into = match object.doubtful.contains(name) {
                 true => &mut doubtful,
                 false => &mut sure,
             };
@@ -262,15 +258,13 @@ fn outputs(
     references: &References<'_>,
     notes: &mut Vec<String>,
 ) -> Map<String, Json> {
-    let anywhere = references.anywhere();
-    let by_value = |text: &str| references.said((*anywhere.get(text)?)?);
     let mut outputs = Map::new();
     let mut left_out = Vec::new();
     let mut hidden = Vec::new();
     for (name, output) in &state.outputs {
         let expression = configuration.outputs.get(name);
         let written = expression.and_then(|it| by_expression(it, objects));
-        match written.or_else(|| replaced(&output.value, &by_value)) {
+        match written.or_else(|| replaced(&output.value, name, &[], references)) {
             // Outputs are as secret as what they come from.
             Some(value) if output.sensitive && !is_secret(&value, objects) => {
                 hidden.push(name.as_str());
@@ -316,18 +310,41 @@ fn by_expression(expression: &str, objects: &[Object]) -> Option<Json> {
     })
 }
 
-/// A value all of whose texts are references.
-fn replaced(value: &Json, by_value: &dyn Fn(&str) -> Option<Json>) -> Option<Json> {
+/// The part at `path` of the output `name` with each string replaced by its reference. `None` if a
+/// part of it is not a reference.
+fn replaced(value: &Json, name: &str, path: &[Step], references: &References<'_>) -> Option<Json> {
+    let part = |step, value| replaced(value, name, &[path, &[step]].concat(), references);
     match value {
-        Json::String(text) => by_value(text),
-        Json::Array(items) if !items.is_empty() => {
-            items.iter().map(|item| replaced(item, by_value)).collect()
-        }
+        Json::String(text) => references.of_output(name, path, text),
+        Json::Array(items) if !items.is_empty() => items
+            .iter()
+            .map(|item| part(Step::Element(None), item))
+            .collect(),
         Json::Object(entries) if !entries.is_empty() => {
-            let entries = entries.iter();
-            let said = entries.map(|(key, item)| Some((key.clone(), replaced(item, by_value)?)));
-            said.collect::<Option<Map<_, _>>>().map(Json::Object)
+            let entries = entries.iter().map(|(key, item)| {
+                Some((
+                    key.clone(),
+                    part(Step::Element(Some(key.as_str().into())), item)?,
+                ))
+            });
+            entries.collect::<Option<Map<_, _>>>().map(Json::Object)
         }
         _ => None,
     }
+}
+
+/// A note about the resource blocks that have dependencies, but whose source was not found.
+fn note_on_missing_source(objects: &[Object], configuration: &Configuration) -> Option<String> {
+    let dependents = objects.iter().filter(|it| !it.dependencies.is_empty());
+    let blocks = dependents.map(|it| it.resource.as_str());
+    let missing: BTreeSet<&str> = blocks
+        .filter(|it| configuration.resource(it).is_none())
+        .collect();
+    (!missing.is_empty()).then(|| {
+        format!(
+            "no .tf source was found for {}: the template has their values and `depends_on` instead \
+             of references. Name the source directory with --configuration",
+            Vec::from_iter(missing).join(", ")
+        )
+    })
 }

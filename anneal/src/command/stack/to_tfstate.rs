@@ -9,12 +9,13 @@ use serde_json::Value as Json;
 
 use crate::exit::{Failure, Outcome};
 use crate::output::{self, Out};
-use crate::tfstate::export::{is_of_others, state};
+use crate::tfstate::export::{Stack, is_of_others, state};
 
 /// Writes an exported stack as a state file: all of it, or nothing.
 pub(super) fn export(exported: &[u8], outputs: Vec<v1::Output>, to: &Path) -> Outcome {
     let exported: Json = serde_json::from_slice(exported)
         .map_err(|error| Failure::refused(format!("the member's answer can't be read: {error}")))?;
+    let stack = Stack::read(&exported)?;
     let is_piped = to == Path::new("-");
     let before = match std::fs::read(to) {
         _ if is_piped => None,
@@ -29,7 +30,7 @@ pub(super) fn export(exported: &[u8], outputs: Vec<v1::Output>, to: &Path) -> Ou
         }
     };
     let follows = before.is_some();
-    if let Some(why) = before.as_ref().and_then(|it| is_of_others(&exported, it)) {
+    if let Some(why) = before.as_ref().and_then(|it| is_of_others(&stack, it)) {
         return Err(Failure::refused_with(
             format!("{} is not overwritten: {why}", to.display()),
             format!(
@@ -38,8 +39,7 @@ pub(super) fn export(exported: &[u8], outputs: Vec<v1::Output>, to: &Path) -> Ou
             ),
         ));
     }
-    let found = state(&exported, outputs, before)?;
-    let text = found.state.write();
+    let text = state(&stack, outputs, before)?.write();
     let text = text.map_err(|error| Failure::refused(error.to_string()))?;
     if is_piped {
         let mut out = Out::new();
@@ -61,10 +61,10 @@ pub(super) fn export(exported: &[u8], outputs: Vec<v1::Output>, to: &Path) -> Ou
             to.display()
         ));
     }
-    if !found.left_out.is_empty() {
+    if !stack.left_out.is_empty() {
         output::note(&format!(
             "note: left out, since no provider of Terraform has them: {}",
-            found.left_out.join(", ")
+            stack.left_out.join(", ")
         ));
     }
     output::note(

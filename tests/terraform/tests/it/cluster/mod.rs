@@ -1,6 +1,8 @@
 //! Templates whose types a Terraform provider brings, with real members and the simulated cloud as the witness.
 
+mod export;
 mod moving;
+mod references;
 
 use std::collections::BTreeMap;
 use std::fs;

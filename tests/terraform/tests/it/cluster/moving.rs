@@ -13,15 +13,15 @@ const SECRET: &str = "hush-hush-hush";
 const THINGS: &str = "  first:\n    type: rehearsal_thing\n    properties: { name: one, value: 7, secret: hush-hush-hush, disk: { size: 3 }, port: [{ number: 80 }] }\n  second:\n    type: rehearsal_thing\n    properties: { name: two, comment: mine, refs: [{ get_resource: first }], tags: { of: two } }\n";
 
 impl Stage {
-    fn in_dir(&self, name: &str) -> std::path::PathBuf {
+    pub(super) fn in_dir(&self, name: &str) -> std::path::PathBuf {
         self.cluster.dir().join(name)
     }
 
-    fn read(&self, name: &str) -> String {
+    pub(super) fn read(&self, name: &str) -> String {
         fs::read_to_string(self.in_dir(name)).expect(name)
     }
 
-    fn state(&self, name: &str) -> Json {
+    pub(super) fn state(&self, name: &str) -> Json {
         serde_json::from_str(&self.read(name)).expect("a state file")
     }
 
@@ -54,7 +54,7 @@ impl Stage {
         ));
     }
 
-    fn configure(&self, text: &str) {
+    pub(super) fn configure(&self, text: &str) {
         fs::write(self.in_dir("main.tf"), text).expect("a file");
     }
 }
@@ -84,7 +84,7 @@ fn what_terraform_has_made_is_taken_over_and_given_back() {
     for said in [&template, &shown.out, &shown.err, &taken.out, &taken.err] {
         assert!(!said.contains(SECRET), "{said}");
     }
-    // Its id is so short that others may have the same by chance.
+    // Without the resource's source, no reference is written.
     assert!(
         template.contains("depends_on:\n      - first"),
         "{template}"

@@ -1,0 +1,75 @@
+//! An import writes only the references that the `.tf` source has.
+
+use std::fs;
+
+use super::{Stage, is_deleted};
+
+const RESOURCES: &str = "  role: { type: rehearsal_thing, properties: { name: orders } }
+  table:
+    type: rehearsal_thing
+    properties:
+      name: table
+      place: { get_resource: role }
+      comment: { get_attr: [role, name] }
+      refs: [{ get_resource: role }]
+outputs:
+  literal: { value: { get_resource: role } }
+  traced: { value: [{ get_resource: role }] }
+";
+
+#[test]
+fn equal_strings_do_not_become_references() {
+    let stage = Stage::new(1);
+    let anneal = stage.anneal();
+    stage.up(RESOURCES);
+    let id = &stage.attributes("role")["id"];
+    anneal.ok(&[
+        "stack",
+        "export",
+        "stack",
+        "--show-secrets",
+        "--tfstate",
+        "in.tfstate",
+    ]);
+    anneal.ok(&["stack", "abandon", "stack", "--wait=60s"]);
+    stage.configure(&format!(
+        r#"provider "rehearsal" {{ endpoint = "{}" }}
+variable "place" {{}}
+locals {{ roles = [rehearsal_thing.role.id] }}
+resource "rehearsal_thing" "role" {{ name = "orders" }}
+resource "rehearsal_thing" "table" {{
+  name    = "table"
+  place   = var.place
+  comment = rehearsal_thing.role.name
+  refs    = local.roles
+}}
+output "literal" {{ value = {id} }}
+output "traced" {{ value = local.roles }}
+"#,
+        stage.url
+    ));
+    let import = anneal.ok(&[
+        "stack",
+        "import",
+        "moved",
+        "--tfstate",
+        "in.tfstate",
+        "--wait=90s",
+    ]);
+    assert!(import.err.contains("left out: literal\n"), "{}", import.err);
+    let template = stage.read("moved.yaml");
+    let compact: String = template.split_whitespace().collect();
+    for expected in [
+        "comment:get_attr:-role-name",
+        "refs:-get_resource:role",
+        "traced:value:-get_resource:role",
+    ] {
+        assert!(compact.contains(expected), "{expected} in {template}");
+    }
+
+    // Replacing the role must not replace the table, whose `place` merely equals the role's id.
+    let changed = template.replace("name: orders", "name: orders\n      place: elsewhere");
+    fs::write(stage.in_dir("moved.yaml"), changed).unwrap();
+    anneal.ok(&["up", "moved.yaml"]);
+    assert_eq!(stage.count(is_deleted), 1);
+}
