@@ -17,7 +17,9 @@ use tokio::{sync::mpsc, task::spawn_blocking};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use super::{Api, export_terraform::TerraformFacts, redact::Redactor, stack::end_word, status::refused};
+use super::{
+    Api, export_terraform::TerraformFacts, redact::Redactor, stack::end_word, status::refused,
+};
 use crate::{
     access::disclosure::Disclosure,
     replica::Replica,

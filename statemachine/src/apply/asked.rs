@@ -6,9 +6,7 @@ use crate::id::{StackId, Text};
 use crate::level::Feature;
 use crate::outcome::Outcome;
 use crate::row::{AskedRow, RowKey, RowValue};
-
-/// Requests that are kept. The oldest go first.
-const KEPT: usize = 100_000;
+use crate::state::audit::SIGNAL;
 
 impl ApplyContext<'_> {
     /// Does what was asked, and notes it unless it was refused, has changed nothing, or was done before.
@@ -32,11 +30,9 @@ impl ApplyContext<'_> {
             && has_changed
             && !repeats
         {
+            let expired = self.state.audit.insert(self.index, &row.action);
             self.put(RowKey::Asked(self.index), RowValue::Asked(row.into()));
-            self.state.asked.insert(self.index);
-            if self.state.asked.len() > KEPT
-                && let Some(oldest) = self.state.asked.pop_first()
-            {
+            if let Some(oldest) = expired {
                 self.remove(RowKey::Asked(oldest));
             }
         }
@@ -93,7 +89,7 @@ impl ApplyContext<'_> {
             CommandKind::Signal { instance, .. } if self.state.has(Feature::SignalsAreAudited) => {
                 let instance = self.state.instances.get(instance)?;
                 let resource = &self.state.resource(instance.row.resource).row;
-                ("signal", of(&resource.stack, &resource.name))
+                (SIGNAL, of(&resource.stack, &resource.name))
             }
             CommandKind::Import { stack, items, .. } => {
                 let first = items.first().map_or(&nothing, |item| &item.resource);

@@ -121,8 +121,8 @@ fn place(
             let signals = state.signals.entry(instance).or_default();
             signals.keep(id, row.body.len(), row.index);
         }
-        (RowKey::Asked(index), RowValue::Asked(_)) => {
-            state.asked.insert(index);
+        (RowKey::Asked(index), RowValue::Asked(row)) => {
+            state.audit.insert(index, &row.action);
         }
         (RowKey::Type(name), RowValue::Type(schema)) => {
             Arc::make_mut(&mut state.types).insert(name, schema);

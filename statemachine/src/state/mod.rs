@@ -1,6 +1,7 @@
 //! What is in memory: rows, and indexes that follow from them. Knows nothing of rules: nothing here
 //! decides anything.
 
+pub(crate) mod audit;
 pub(crate) mod blobs;
 mod declared;
 pub(crate) mod engine;
@@ -69,8 +70,8 @@ pub(crate) struct State {
     pub(crate) awaiting: BTreeSet<(InstanceId, InstanceId)>,
     /// Stacks that are gone, as far as they are remembered.
     pub(crate) gone: BTreeMap<StackId, GoneRow>,
-    /// Entries in which somebody asked for something, as far as that is remembered.
-    pub(crate) asked: BTreeSet<u64>,
+    /// The log entries that have an audit record.
+    pub(crate) audit: audit::AuditIndex,
     /// Types of workers, as these describe them.
     pub(crate) types: Arc<BTreeMap<Text, Bytes>>,
     /// (who holds a name, whose making waits for that).

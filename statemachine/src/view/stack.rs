@@ -230,9 +230,7 @@ impl StateMachine {
     /// Entries in which somebody asked for something, the newest first, before this one (`None`: all). What it was stands in the
     /// `Asked` rows.
     pub fn asked_before(&self, before: Option<u64>) -> impl Iterator<Item = u64> {
-        let end = before.map_or(Bound::Unbounded, Bound::Excluded);
-        let asked = self.state.asked.range((Bound::Unbounded, end));
-        asked.rev().copied()
+        self.state.audit.before(before)
     }
 
     /// Members whose engines are out of service.

@@ -1,0 +1,69 @@
+//! The log indexes that have an audit record, and which record expires next.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
+
+/// The `action` of a record for a signal.
+pub(crate) const SIGNAL: &str = "signal";
+/// Records of requests other than signals that are retained.
+const REQUESTS: usize = 100_000;
+/// Records of signals that are retained. Signals have their own limit, so that the holder of a
+/// signal token cannot push other requests out of the audit log.
+const SIGNALS: usize = 10_000;
+
+/// The indexes of the `Asked` rows.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct AuditIndex {
+    requests: BTreeSet<u64>,
+    signals: BTreeSet<u64>,
+}
+
+impl AuditIndex {
+    /// Adds a record, and returns the index of the record that expires to make room for it.
+    pub(crate) fn insert(&mut self, index: u64, action: &str) -> Option<u64> {
+        let (records, limit) = match action {
+            SIGNAL => (&mut self.signals, SIGNALS),
+            _ => (&mut self.requests, REQUESTS),
+        };
+        records.insert(index);
+        (records.len() > limit).then(|| records.pop_first())?
+    }
+
+    /// Lists the records before an index (`None`: all), newest first.
+    pub(crate) fn before(&self, index: Option<u64>) -> impl Iterator<Item = u64> {
+        let newest_before = |index: Option<u64>| {
+            let range = (
+                Bound::Unbounded,
+                index.map_or(Bound::Unbounded, Bound::Excluded),
+            );
+            let newest = |records: &BTreeSet<u64>| records.range(range).next_back().copied();
+            newest(&self.requests).max(newest(&self.signals))
+        };
+        std::iter::successors(newest_before(index), move |&last| newest_before(Some(last)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn signals_only_displace_older_signals() {
+        let mut audit = AuditIndex::default();
+        audit.insert(1, "delete");
+        let flood = 2..2 + 2 * REQUESTS as u64;
+        let expired: Vec<u64> = flood.filter_map(|at| audit.insert(at, SIGNAL)).collect();
+        assert_eq!((expired[0], expired.len()), (2, 2 * REQUESTS - SIGNALS));
+        assert_eq!(audit.before(None).last(), Some(1));
+    }
+
+    #[test]
+    fn records_of_both_kinds_are_listed_in_log_order() {
+        let mut audit = AuditIndex::default();
+        for (index, action) in [(1, "create"), (2, SIGNAL), (4, "update"), (7, SIGNAL)] {
+            audit.insert(index, action);
+        }
+        assert_eq!(audit.before(None).collect::<Vec<_>>(), [7, 4, 2, 1]);
+        assert_eq!(audit.before(Some(4)).collect::<Vec<_>>(), [2, 1]);
+    }
+}
