@@ -85,6 +85,12 @@ pub enum Feature {
     CallsOutliveEngines,
     /// Signals are recorded in the audit log.
     SignalsAreAudited,
+    /// A health mark on a nested template or a group applies to every object inside it, and marked
+    /// objects are deleted dependents first.
+    NestedResourcesAreMarked,
+    /// The member numbers of a scaling group can have gaps. An older leader would assume that they
+    /// are consecutive, and delete healthy members.
+    ScalingGroupsHaveGaps,
 }
 
 impl Feature {
@@ -122,7 +128,9 @@ impl Feature {
             | Self::UsersGoFirst
             | Self::ProgramsBringTypes
             | Self::CallsOutliveEngines => 1,
-            Self::SignalsAreAudited => 2,
+            Self::SignalsAreAudited
+            | Self::NestedResourcesAreMarked
+            | Self::ScalingGroupsHaveGaps => 2,
         }
     }
 }
