@@ -1,10 +1,16 @@
-//! Marks: a person, or what watches for them, says that an object is not well though its provider finds nothing wrong. It is
-//! replaced: at once where drift is healed, unless whoever says so wants it otherwise; else with the stack's next change.
+//! Health marks: an operator or a monitor reports that an object is unhealthy although its provider
+//! finds no fault. The object is replaced at once if the stack repairs drift and the mark does not
+//! defer it, and otherwise by the stack's next change.
+//!
+//! A mark on a nested template or a group applies to every object inside it.
 
-use crate::command::{Drift, StackAction};
+use std::collections::BTreeSet;
+
+use crate::command::{Drift, ReplacementPolicy, StackAction};
 use crate::context::ApplyContext;
 use crate::event::{EventKind, NOT_WELL, WELL_AFTER_ALL};
 use crate::id::{InstanceId, ResourceId, StackId, Text};
+use crate::level::Feature;
 use crate::outcome::{Outcome, Rejection};
 use crate::row::{Observed, ReportedDrift};
 use crate::rules::drift::drift_policy;
@@ -32,10 +38,12 @@ impl ApplyContext<'_> {
         mark: &Mark,
     ) -> Outcome {
         match self.check_mark(stack, name, unhealthy) {
-            Ok(instance) => {
-                match unhealthy {
-                    true => self.mark_unhealthy(instance, mark),
-                    false => self.unmark(instance, &mark.reason),
+            Ok(instances) => {
+                for instance in instances {
+                    match unhealthy {
+                        true => self.mark_unhealthy(instance, mark),
+                        false => self.unmark(instance, &mark.reason),
+                    }
                 }
                 Outcome::Taken
             }
@@ -43,26 +51,50 @@ impl ApplyContext<'_> {
         }
     }
 
+    /// Returns the instances that a mark on `name` applies to: all of them, or a rejection.
     fn check_mark(
         &self,
         stack: StackId,
         name: &Text,
         unhealthy: bool,
-    ) -> Result<InstanceId, Rejection> {
-        let id = self.find_resource(stack, name)?;
+    ) -> Result<Vec<InstanceId>, Rejection> {
+        let mut resources = vec![self.find_resource(stack, name)?];
+        if self.state.has(Feature::NestedResourcesAreMarked) {
+            resources.extend(self.managed_inside(stack, name));
+        }
+        resources.retain(|id| self.state.resource(*id).definition().is_some());
         let name = name.clone();
-        if self.state.resource(id).definition().is_none() {
+        if resources.is_empty() {
             return Err(Rejection::ResourceNotFound { name });
         }
-        if unhealthy && self.is_protected(id) {
+        if unhealthy && let Some(id) = resources.iter().find(|id| self.is_protected(**id)) {
+            let name = self.state.resource(*id).row.name.clone();
             return Err(Rejection::ResourceProtected { name });
         }
-        let current = self.state.resource(id).current;
-        let is_there =
-            |id: &InstanceId| self.state.instance(*id).row.is_present() && self.state.wanted(*id);
-        current
-            .filter(is_there)
-            .ok_or(Rejection::ActionInFlight { name })
+        let instances: Vec<InstanceId> = resources
+            .into_iter()
+            .filter_map(|id| self.state.resource(id).current)
+            .filter(|id| self.state.instance(*id).row.is_present() && self.state.wanted(*id))
+            .collect();
+        match instances.is_empty() {
+            true => Err(Rejection::ActionInFlight { name }),
+            false => Ok(instances),
+        }
+    }
+
+    /// Returns the resources whose path starts with `name`, except references to external objects.
+    fn managed_inside(&self, stack: StackId, name: &str) -> Vec<ResourceId> {
+        let prefix = Text::from(format!("{name}/"));
+        let names = &self.state.stack(stack).names;
+        names
+            .range(prefix.clone()..)
+            .take_while(|(name, _)| name.starts_with(&*prefix))
+            .map(|(_, id)| *id)
+            .filter(|id| {
+                let desired = self.state.resource(*id).desired();
+                desired.is_some_and(|desired| !desired.traits.is_reference())
+            })
+            .collect()
     }
 
     fn is_protected(&self, id: ResourceId) -> bool {
@@ -137,6 +169,27 @@ impl ApplyContext<'_> {
         self.count_drift(id, false);
         let has_outside = !self.state.instance(id).row.traits.derived_id;
         self.replace(owner, "it is not well, as a person says", has_outside);
+        if self.state.has(Feature::NestedResourcesAreMarked) {
+            let dependents = self.marked_dependents(id);
+            self.take_along(id, &dependents);
+        }
         true
+    }
+
+    /// Returns the transitive dependents of `id` that are also due to be replaced. They are deleted
+    /// before `id`, because a volume, for example, cannot be deleted while its attachment exists.
+    fn marked_dependents(&self, id: InstanceId) -> Vec<InstanceId> {
+        let is_due = |id: &InstanceId| {
+            let row = &self.state.instance(*id).row;
+            let policy = self.state.resource(row.resource).policy();
+            row.drift == Some(ReportedDrift::Replaced)
+                && policy.is_none_or(|it| it.replacement != ReplacementPolicy::CreateFirst)
+        };
+        let (mut open, mut found) = (vec![id], BTreeSet::new());
+        while let Some(required) = open.pop() {
+            let dependents = self.state.requirers_of(required).filter(is_due);
+            open.extend(dependents.filter(|id| found.insert(*id)));
+        }
+        found.into_iter().collect()
     }
 }
