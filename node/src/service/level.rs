@@ -6,7 +6,7 @@ use anneal_statemachine::{
     StateMachine,
     digest::Digest,
     id::{InstanceId, ResourceId, StackId, Text},
-    row::LastAction,
+    row::{LastAction, ReportedDrift},
     view::Phase,
 };
 use tonic::Status;
@@ -54,6 +54,10 @@ struct Below {
     /// The first that has failed, with its current instance.
     failed: Option<(Text, ResourceId, Option<InstanceId>)>,
     are_new: bool,
+    /// Every managed object is marked unhealthy, as after a mark on the enclosing resource.
+    are_marked: bool,
+    /// At least one object is marked unhealthy.
+    has_mark: bool,
     /// When the first of their objects was made, and the last one changed. Seconds; 0: there are none.
     made_s: u32,
     updated_s: u32,
@@ -131,6 +135,11 @@ impl Api {
         if let Some(below) = &found.below {
             resource.created_ms = u64::from(below.made_s) * 1000;
             resource.updated_ms = u64::from(below.updated_s) * 1000;
+            if below.has_mark && below.are_marked {
+                (resource.last_action, resource.last_action_status) =
+                    ("check".into(), "failed".into());
+                resource.reason = "marked, to be replaced by the stack's next change".to_owned();
+            }
         }
         if let Some((name, id, current)) = found.below.and_then(|below| below.failed) {
             let words = words_about(rows, id, current).map_err(storage)?;
@@ -240,6 +249,8 @@ fn below(state: &StateMachine, stack: StackId, name: &str) -> Option<Below> {
             phase,
             failed: None,
             are_new: true,
+            are_marked: true,
+            has_mark: false,
             made_s: 0,
             updated_s: 0,
         });
@@ -252,6 +263,10 @@ fn below(state: &StateMachine, stack: StackId, name: &str) -> Option<Below> {
         }
         below.are_new &= state.is_new(stack, resource.name);
         let row = resource.current.as_ref().map(|current| current.row);
+        below.are_marked &= row.is_some_and(|row| {
+            row.drift == Some(ReportedDrift::Marked) || row.traits.is_reference()
+        });
+        below.has_mark |= row.is_some_and(|row| row.drift == Some(ReportedDrift::Marked));
         if let Some(row) = row.filter(|row| row.made_s > 0) {
             below.made_s = match below.made_s {
                 0 => row.made_s,

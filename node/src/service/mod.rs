@@ -21,6 +21,7 @@ mod level;
 mod list;
 mod logs;
 mod mask;
+mod nested_mark;
 mod object;
 mod operations;
 mod outputs;

@@ -14,6 +14,7 @@ use uuid::Uuid;
 use super::{
     Api,
     explain::no_resource,
+    nested_mark,
     stack::remembered,
     stacks::{asked, asked_by},
     status::refused,
@@ -55,11 +56,15 @@ pub(super) async fn mark_health(api: &Api, message: v1::MarkHealthRequest) -> An
     )?;
     let reason = words("a reason", &message.reason)?;
     api.submitter.make_sure().await.map_err(refused)?;
+    let nested = api
+        .replica
+        .read(|state| nested_mark::check(state, &asked, &message.name));
+    let contains_objects = nested.map_err(refused)?;
     let is_without_object = api.replica.read(|state| {
         let stack = state.stack_named(&asked.namespace, &asked.name)?;
         let resource = state.resource(state.resource_named(stack, &message.name)?)?;
         let is_made = resource.current.is_some() || resource.phase == Some(Phase::InFlight);
-        Some(!is_made && resource.phase != Some(Phase::Unwanted))
+        Some(!is_made && !contains_objects && resource.phase != Some(Phase::Unwanted))
     });
     match is_without_object {
         Some(true) => {
