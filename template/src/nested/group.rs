@@ -1,11 +1,23 @@
 //! Heat's groups: which members one has, and what each is to be. Knows values, not how members are compiled.
 
+mod auto_scaling;
+mod deployed;
+mod removal;
+mod scale;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use serde_json::{Value as Json, json};
 
-use super::batches::{Batches, ROLLED, check_batch, check_policy};
+pub(super) use self::auto_scaling::keep_across_rollback;
+pub(crate) use self::deployed::{Deployed, former_names};
+pub use self::deployed::{DeployedGroups, MemberHealth, MemberReferences};
+pub(super) use self::removal::REMOVAL_POLICIES;
+pub use self::removal::reference_text;
+use self::scale::SCALED_TO;
+pub use self::scale::{LastScaling, Scale};
+use super::batches::{Batches, ROLLED, check_policy};
 use super::expand::KEPT;
 use crate::definition::{ParameterValue, ParameterValues};
 use crate::schema::{Constraint, Kind, PropertySchema, TypeSchema};
@@ -22,49 +34,8 @@ pub(crate) enum Group {
     AutoScaling,
 }
 
-/// The size that a policy wants, until the stack is compiled.
-const SCALED_TO: &str = "scaled_to";
-/// When a policy changed the size last. Milliseconds since 1970.
-pub(super) const SCALED_MS: &str = "scaled_ms";
-
 /// Members of a group that was made elsewhere have smaller numbers: each one that is missing is kept as removed.
 const NUMBERS: usize = 100_000;
-
-/// What a group keeps of its size.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Scale {
-    /// How many members it has, or is to have as soon as the stack is compiled.
-    pub size: u64,
-    /// It has never fewer.
-    pub min: u64,
-    /// It has never more.
-    pub max: u64,
-    /// When a policy changed its size last; none: never. Milliseconds since 1970.
-    pub scaled_ms: Option<u64>,
-}
-
-impl Scale {
-    /// That of the group at this path; none if there is none that can be scaled.
-    pub fn of(values: &ParameterValues, group: &str) -> Option<Self> {
-        let kept = &values.get(&format!("{KEPT}{group}"))?.value;
-        let number = |name: &str| kept.get(name).and_then(Json::as_u64);
-        Some(Self {
-            size: number(SCALED_TO).or(number("size"))?,
-            min: number("min")?,
-            max: number("max")?,
-            scaled_ms: number(SCALED_MS),
-        })
-    }
-
-    /// Has the group made as large as this when the stack is next compiled.
-    pub fn put(self, values: &mut ParameterValues, group: &str) {
-        let kept = values.get_mut(&format!("{KEPT}{group}"));
-        if let Some(kept) = kept.and_then(|kept| kept.value.as_object_mut()) {
-            kept.insert(SCALED_TO.to_owned(), self.size.into());
-            kept.insert(SCALED_MS.to_owned(), self.scaled_ms.into());
-        }
-    }
-}
 
 /// Notes among the parameter values what a group was elsewhere: it had members of these names. Gives the names that they have here, in
 /// the same order.
@@ -112,6 +83,10 @@ pub(super) struct Members {
     pub(super) kept: Json,
     /// In what order they are made and changed.
     pub(super) batches: Batches,
+    /// The entries of `removal_policies`.
+    pub(super) listed: BTreeSet<String>,
+    /// Warnings about entries of `removal_policies` that remove nothing.
+    pub(super) warnings: Vec<String>,
 }
 
 /// What a member is to be.
@@ -127,8 +102,10 @@ pub(super) struct Member {
 pub(super) struct Before<'k> {
     /// What it has left for this one; none: there was no such group.
     pub(super) kept: Option<&'k Json>,
-    /// The names of members by the ids of their objects, as far as those are known.
-    pub(super) ids: &'k dyn Fn(&str) -> Option<String>,
+    /// The group's path in the deployed stack.
+    pub(super) path: &'k str,
+    /// The state of the members. `None` if no stack is being updated.
+    pub(super) deployed: Option<&'k dyn DeployedGroups>,
     /// So many members may be made at most.
     pub(super) most: usize,
 }
@@ -237,7 +214,7 @@ impl Group {
         match self {
             Self::Resource => given.resource_group(update_policy, before),
             Self::Chain => given.chain(),
-            Self::AutoScaling => given.scaled(before),
+            Self::AutoScaling => auto_scaling::members(&given, before),
         }
     }
 }
@@ -317,60 +294,31 @@ impl Given<'_> {
         let variable = self.known("index_var")?;
         let variable = variable.as_ref().and_then(Json::as_str);
         let variable = variable.unwrap_or("%index%");
-        let kept = Kept(before.kept);
-        let mode = self.known("removal_policies_mode")?;
-        let mut removed: BTreeSet<String> = match mode.as_ref().and_then(Json::as_str) {
-            Some("update") => BTreeSet::new(),
-            _ => kept.names("removed").into_iter().collect(),
-        };
-        let names = |removed: &BTreeSet<String>, count: usize| -> Vec<String> {
-            let names = (0_usize..).map(|index| index.to_string());
-            names
-                .filter(|name| !removed.contains(name))
-                .take(count)
-                .collect()
-        };
-        let was_removed: BTreeSet<String> = kept.names("removed").into_iter().collect();
-        let there = names(&was_removed, kept.number("count").unwrap_or(0) as usize);
-        // As in Heat: what is not there is not removed.
-        let given = self.to_be_removed(before)?.into_iter();
-        removed.extend(given.filter(|name| there.contains(name)));
-        let members = names(&removed, count).into_iter().map(|name| Member {
+        let removals = removal::apply(self, count, before)?;
+        let members = removals.members.into_iter().map(|name| Member {
             properties: indexed(&member.properties, variable, &name),
             metadata: put(&member.metadata, variable, &name),
             type_name: member.type_name.clone(),
             name,
         });
         let members = members.collect();
-        let mut now = json!({ "count": count, "removed": removed });
+        let mut now = json!({ "count": count, "removed": removals.removed });
         let policy = match before.kept {
             None => &update_policy["batch_create"],
             Some(_) => &update_policy["rolling_update"],
         };
         let batches = Batches::of(&member, count, policy, before.kept, &mut now);
+        if !removals.resolved.is_empty() {
+            now[removal::RESOLVED] = json!(removals.resolved);
+        }
         Ok(Members {
             members,
             kept: now,
-            removed: removed.into_iter().collect(),
+            removed: removals.removed.into_iter().collect(),
             batches,
+            listed: removals.listed,
+            warnings: removals.warnings,
         })
-    }
-
-    /// Names of members that are to go. They may be called by their objects' ids.
-    fn to_be_removed(&self, before: &Before<'_>) -> Found<Vec<String>> {
-        let policies = self.known("removal_policies")?;
-        let mut names = Vec::new();
-        for policy in policies.iter().filter_map(Json::as_array).flatten() {
-            let Some(listed) = policy.get("resource_list").and_then(Json::as_array) else {
-                let message = "each is a map with a `resource_list` of names".to_owned();
-                return Err(("removal_policies", message));
-            };
-            names.extend(listed.iter().map(|name| match name {
-                Json::String(name) => (before.ids)(name).unwrap_or_else(|| name.clone()),
-                other => other.to_string(),
-            }));
-        }
-        Ok(names)
     }
 
     fn chain(&self) -> Found<Members> {
@@ -408,53 +356,6 @@ impl Given<'_> {
                 false => Batches::one_by_one(),
             },
             ..Members::default()
-        })
-    }
-
-    /// Members have numbers that never come again; the oldest go first.
-    fn scaled(&self, before: &Before<'_>) -> Found<Members> {
-        let (min, max) = (self.size("min_size")?, self.size("max_size")?);
-        let (min, max) = (min.unwrap_or(0), max.unwrap_or(usize::MAX));
-        if min > max {
-            return Err(("min_size", "it is more than `max_size`".to_owned()));
-        }
-        let wanted = self.size("desired_capacity")?;
-        if wanted.is_some_and(|wanted| !(min..=max).contains(&wanted)) {
-            let message = format!("must be from `min_size` to `max_size`: from {min} to {max}");
-            return Err(("desired_capacity", message));
-        }
-        let member = self.resource("resource")?;
-        let kept = Kept(before.kept);
-        let number = |name: &str| kept.number(name).map(|number| number as usize);
-        // What is declared counts again once that is changed; until then what the group was scaled to.
-        let is_changed = wanted != number("wanted");
-        let asked = match number(SCALED_TO) {
-            Some(size) => size,
-            None if is_changed => wanted.or(number("asked")).unwrap_or(min),
-            None => number("asked").or(wanted).unwrap_or(min),
-        };
-        let size = asked.clamp(min, max);
-        check_count("min_size", size, before)?;
-        let first = number("first").unwrap_or(0);
-        let first = first + number("size").unwrap_or(0).saturating_sub(size);
-        let numbered = |number: usize| Member {
-            name: number.to_string(),
-            ..member.clone()
-        };
-        let updates = self.known("rolling_updates")?.unwrap_or_default();
-        check_batch(&updates, "rolling_updates")?;
-        let mut now = json!({
-            "asked": asked, "first": first, "size": size, "min": min, "max": max, "wanted": wanted,
-            SCALED_MS: kept.number(SCALED_MS),
-        });
-        // A new one is made all at once.
-        let updates = before.kept.map_or(Json::Null, |_| updates);
-        let batches = Batches::of(&member, size, &updates, before.kept, &mut now);
-        Ok(Members {
-            members: (first..first + size).map(numbered).collect(),
-            removed: Vec::new(),
-            kept: now,
-            batches,
         })
     }
 }

@@ -4,7 +4,7 @@
 use serde_json::{Value as Json, json};
 
 use super::expand::{KEPT, KNOWN, KNOWN_AT, KNOWN_ATTRIBUTE, REFUSED, SCALED};
-use super::group::SCALED_MS;
+use super::group::keep_across_rollback;
 use crate::definition::{CompiledResource, ParameterValue, ParameterValues};
 use crate::value::Value;
 
@@ -103,11 +103,10 @@ pub fn bring_heard(
         if name.strip_prefix(SCALED).is_some_and(&has) {
             values.insert(name.clone(), present.clone());
         } else if name.starts_with(KEPT)
-            && let Some(scaled_ms) = present.value.get(SCALED_MS)
             && let Some(kept) = values.get_mut(name)
             && let Some(kept) = kept.value.as_object_mut()
         {
-            kept.insert(SCALED_MS.to_owned(), scaled_ms.clone());
+            keep_across_rollback(kept, &present.value);
         }
     }
 }
@@ -152,6 +151,25 @@ pub(crate) fn keep_heard(
             .iter()
             .any(|resource| name.strip_prefix(SCALED) == Some(&resource.name))
         {
+            values.insert(name.clone(), value.clone());
+        }
+    }
+}
+
+/// Copies the state of the groups at or below `path` from the previous revision. While a value that
+/// decides the members is unknown, the members stay deployed, and so must the record of them.
+pub(super) fn keep_group_state(
+    values: &mut ParameterValues,
+    previous: Option<&ParameterValues>,
+    path: &str,
+) {
+    let key = format!("{KEPT}{path}");
+    let candidates = previous
+        .into_iter()
+        .flat_map(|all| all.range(key.clone()..));
+    for (name, value) in candidates.take_while(|(name, _)| name.starts_with(&key)) {
+        let rest = &name[key.len()..];
+        if rest.is_empty() || rest.starts_with('/') {
             values.insert(name.clone(), value.clone());
         }
     }

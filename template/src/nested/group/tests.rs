@@ -1,3 +1,6 @@
+mod selection;
+
+use super::scale::SCALED_MS;
 use super::*;
 
 fn members(group: Group, properties: Json, policy: Json, kept: Option<&Json>) -> Members {
@@ -6,7 +9,8 @@ fn members(group: Group, properties: Json, policy: Json, kept: Option<&Json>) ->
     };
     let before = Before {
         kept,
-        ids: &|id| (id == "id of 0").then(|| "0".to_owned()),
+        path: "g",
+        deployed: None,
         most: 10,
     };
     group.members(&properties, &policy, &before).unwrap()
