@@ -82,12 +82,20 @@ fn all(replica: &Replica) -> BTreeSet<StackId> {
     })
 }
 
-/// Whether there may be something new after it. That a resource settles is not always told.
+/// Whether an event can be followed by a new value or by a signal that takes effect. Failures count
+/// because the policies of a stack that cannot move act without being settled.
 fn tells(kind: EventKind) -> bool {
-    use EventKind::{Created, Resolved, Revised, Signalled, Unchanged, Updated};
     matches!(
         kind,
-        Created | Updated | Revised | Signalled | Resolved | Unchanged
+        EventKind::Created
+            | EventKind::Updated
+            | EventKind::InstanceDeleted
+            | EventKind::Revised
+            | EventKind::Signalled
+            | EventKind::Resolved
+            | EventKind::Unchanged
+            | EventKind::Retrying
+            | EventKind::Failed
     )
 }
 

@@ -15,6 +15,7 @@ use anneal_template::{
 use serde_json::Value;
 
 use super::{
+    members::StackActivity,
     prepare::{Compiler, Patch, Prepared, values},
     propose::Changing,
     reading::{StackNow, Stored as _},
@@ -92,9 +93,13 @@ fn news(
         let name = KNOWN.into();
         let users = state.users_of_parameter(now.id, &name);
         let users = users.filter_map(|id| state.resource(id));
-        let settled = users.filter(|resource| resource.phase == Some(Phase::Settled));
-        settled
-            .map(|resource| resource.name.clone())
+        users
+            .map(|resource| {
+                (
+                    resource.name.clone(),
+                    resource.phase == Some(Phase::Settled),
+                )
+            })
             .collect::<Vec<_>>()
     });
     let lookup = StackValues {
@@ -107,10 +112,11 @@ fn news(
     let mut with_known = before.clone();
     let mut known = Vec::new();
     let mut policies = Vec::new();
-    for name in concerned {
-        if let Some(signalled) = scaling::signalled(replica, now, &name)? {
-            policies.push(signalled);
-        } else if let Some(found) = resolved(&lookup, &name)?
+    for (name, is_settled) in concerned {
+        if let Some(policy) = scaling::policy(replica, now, &name, &lookup, &before)? {
+            policies.push(policy);
+        } else if is_settled
+            && let Some(found) = resolved(&lookup, &name)?
             && put_known(&mut with_known, &name, found.clone())
         {
             known.push((name, found));
@@ -122,15 +128,20 @@ fn news(
         let why = "a value that says which resources there are".to_owned();
         return Ok(Some((prepared.difference, why)));
     }
-    let Some(heard) = scaling::heard(&policies, &lookup, &before)? else {
+    let activity = StackActivity {
+        replica,
+        stack: now.id,
+    };
+    let revision = now.revision.0 + 1;
+    let Some(accepted) = scaling::accept(&policies, &before, &activity, revision)? else {
         return Ok(None);
     };
-    let why = format!("scaling policy {}", heard.by.join(", "));
-    match compile_again(compiler, replica, now.clone(), heard.scaled, header) {
+    let why = format!("scaling policy {}", accepted.policies.join(", "));
+    match compile_again(compiler, replica, now.clone(), accepted.scaled, header) {
         // The signals are heard all the same: the same again would be refused again.
         Err(refused @ (Refused::Invalid(_) | Refused::Argument(_))) => {
             let difference = Difference {
-                parameters: Some(stored::parameters(&heard.noted)),
+                parameters: Some(stored::parameters(&accepted.processed)),
                 ..Difference::default()
             };
             let why = format!("{why}, which changes nothing: {}", reason(&refused));

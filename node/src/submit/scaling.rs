@@ -1,14 +1,14 @@
-//! Scaling policies: what a signal to one makes of the size of its group, by Heat's arithmetic. Whether the group is compiled anew is for
-//! others.
+//! Decides which signals to scaling policies take effect, and computes the new group sizes with
+//! Heat's arithmetic. Recompiling the stack is up to the caller.
+//!
+//! An ignored signal causes no revision, so it is judged again with each later signal. The rules
+//! therefore never accept a signal that they ignored before.
 
-use std::rc::Rc;
+use std::collections::BTreeMap;
 
-use anneal_statemachine::{
-    id::{InstanceId, Text},
-    row::SignalRow,
-};
+use anneal_statemachine::{id::Text, row::SignalRow, view::Phase};
 use anneal_template::{
-    Lookup, ParameterValue, ParameterValues, SCALED, SCALING_POLICY, Scale, evaluate,
+    LastScaling, Lookup, ParameterValue, ParameterValues, SCALED, SCALING_POLICY, Scale, evaluate,
 };
 use serde_json::{Map, Value, json};
 
@@ -18,136 +18,226 @@ use super::{
 };
 use crate::replica::Replica;
 
-/// A policy and what it was signalled.
-pub(super) struct Signalled {
+/// A scaling policy and the signals that it has received.
+pub(super) struct Policy {
     name: Text,
-    body: bytes::Bytes,
-    /// What it refers to.
-    referred: Vec<Text>,
+    group: Text,
+    properties: Map<String, Value>,
     signals: Vec<SignalRow>,
 }
 
-/// What a resource was signalled, if it is a policy.
-pub(super) fn signalled(
+/// Reads the resource `name`, if it is a policy that can act on signals now.
+pub(super) fn policy(
     replica: &Replica,
     now: &StackNow,
     name: &Text,
-) -> Result<Option<Signalled>, Refused> {
+    lookup: &dyn Lookup,
+    values: &ParameterValues,
+) -> Result<Option<Policy>, Refused> {
     let found = replica.read(|state| {
         let resource = state.resource(state.resource_named(now.id, name)?)?;
-        let definition = resource.desired?.definition?;
-        let is_policy = resource
-            .type_name
-            .is_some_and(|name| **name == *SCALING_POLICY);
-        is_policy.then_some((resource.current?.id, definition))
+        let current = resource.current?;
+        let is_policy = **state.definition(current.row.definition)?.0 == *SCALING_POLICY;
+        // A policy waits for its group. A failed member must not stop it from shrinking the group.
+        let is_blocked = resource.unsettled > 0 && !state.stack(now.id)?.can_move;
+        let can_act = resource.phase == Some(Phase::Settled) || is_blocked;
+        (is_policy && can_act).then_some((current.id, current.row.definition))
     });
-    let Some((instance, definition)): Option<(InstanceId, _)> = found else {
+    let Some((instance, definition)) = found else {
         return Ok(None);
     };
     let definition = replica.definition(definition)?;
+    let mut referred = definition.references.iter().map(|it| &it.resource);
+    let group = referred.find(|name| Scale::of(values, name).is_some());
+    // A blocked policy can refer to a value that does not exist at the moment.
+    let (Some(group), Ok(evaluated)) = (group, evaluate(&definition.body, lookup)) else {
+        return Ok(None);
+    };
     let signals = replica.rows().newest().signals(instance);
     let signals = signals.map_err(Refused::storage)?.into_iter();
-    Ok(Some(Signalled {
+    Ok(Some(Policy {
         name: name.clone(),
-        body: definition.body,
-        referred: definition
-            .references
-            .iter()
-            .map(|it| it.resource.clone())
-            .collect(),
+        group: group.clone(),
+        properties: evaluated.properties,
         signals: signals.map(|(_, signal)| signal).collect(),
     }))
 }
 
-/// What policies were signalled since the last time.
-pub(super) struct Heard {
-    /// The policies.
-    pub(super) by: Vec<Text>,
-    /// The parameter values with what that makes of the groups.
+/// The end of a series of changes to a group's members.
+#[derive(Clone, Copy)]
+pub(super) struct MemberChange {
+    /// The log index of the last change.
+    pub(super) index: u64,
+    /// The time of the last change, in milliseconds since 1970.
+    pub(super) wall_ms: u64,
+    /// Whether any of the changes failed.
+    pub(super) failed: bool,
+}
+
+/// The ongoing and past changes to the members of a stack's groups.
+pub(super) trait Activity {
+    /// Whether members of `group` are being created, updated or deleted.
+    fn is_changing(&self, group: &str) -> bool;
+
+    /// Returns the last change to a member between log index `index` and the stack's next
+    /// convergence. Events before `revision` do not count.
+    fn last_change(
+        &self,
+        group: &str,
+        index: u64,
+        revision: u64,
+    ) -> Result<Option<MemberChange>, Refused>;
+}
+
+/// The effect of the signals that were accepted.
+pub(super) struct Accepted {
+    /// The policies that received them.
+    pub(super) policies: Vec<Text>,
+    /// The parameter values with the new sizes.
     pub(super) scaled: ParameterValues,
-    /// The parameter values in which it is only noted as heard.
-    pub(super) noted: ParameterValues,
+    /// The parameter values with the signals recorded as processed, but the old sizes.
+    pub(super) processed: ParameterValues,
 }
 
-/// A signal, and what its policy says.
-struct Signal<'p> {
-    row: &'p SignalRow,
-    group: &'p Text,
-    said: Rc<Map<String, Value>>,
-}
+type Signal<'p> = (&'p Policy, &'p SignalRow);
 
-/// What the policies of a stack make of its groups: signals count in the order in which they came, whichever policy they are for. None:
-/// nothing is new.
-pub(super) fn heard(
-    policies: &[Signalled],
-    lookup: &dyn Lookup,
+/// Applies the unprocessed signals of `policies`, for the revision `revision`. Returns `None` if no
+/// signal is accepted.
+pub(super) fn accept(
+    policies: &[Policy],
     values: &ParameterValues,
-) -> Result<Option<Heard>, Refused> {
-    let mut by = Vec::new();
-    let mut noted = values.clone();
-    let mut signals = Vec::new();
+    activity: &dyn Activity,
+    revision: u64,
+) -> Result<Option<Accepted>, Refused> {
+    let mut processed = values.clone();
+    let mut by_group: BTreeMap<&str, Vec<Signal<'_>>> = BTreeMap::new();
     for policy in policies {
-        let done = format!("{SCALED}{}", policy.name);
-        let through = values.get(&done).and_then(|done| done.value.as_u64());
-        let through = through.unwrap_or(0);
-        let is_new = |signal: &&SignalRow| signal.index > through;
-        let last = policy.signals.iter().map(|signal| signal.index).max();
-        let mut groups = policy.referred.iter();
-        let group = groups.find(|name| Scale::of(values, name).is_some());
-        let (Some(last), Some(group)) = (last.filter(|last| *last > through), group) else {
+        let signals = take_unprocessed(policy, &mut processed);
+        by_group.entry(&policy.group).or_default().extend(signals);
+    }
+    let mut scaled = processed.clone();
+    let mut accepted = Vec::new();
+    for (group, mut signals) in by_group {
+        let Some(scale) = Scale::of(values, group) else {
             continue;
         };
-        let said =
-            evaluate(&policy.body, lookup).map_err(|error| Refused::Internal(error.to_string()))?;
-        let said = Rc::new(said.properties);
-        let new = policy.signals.iter().filter(is_new);
-        signals.extend(new.map(|row| Signal {
-            row,
-            group,
-            said: Rc::clone(&said),
-        }));
+        if signals.is_empty() || activity.is_changing(group) {
+            continue;
+        }
+        signals.sort_by_key(|(_, row)| row.index);
+        let mut gate = Gate::new(group, scale, values, activity)?;
+        for (policy, row) in signals {
+            if !gate.admits(policy, row)? {
+                continue;
+            }
+            accepted.push(policy.name.clone());
+            let size = adjusted(scale.size, &policy.properties);
+            let size = size.max(scale.min).min(scale.max);
+            if size != scale.size {
+                let scaled_ms = Some(row.wall_ms);
+                Scale {
+                    size,
+                    scaled_ms,
+                    ..scale
+                }
+                .put(&mut scaled, group);
+                record(policies, (policy, row), revision).put(&mut scaled, group);
+                // The remaining signals arrived before this resize could end.
+                break;
+            }
+        }
+    }
+    accepted.sort();
+    accepted.dedup();
+    Ok((!accepted.is_empty()).then_some(Accepted {
+        policies: accepted,
+        scaled,
+        processed,
+    }))
+}
+
+/// Returns the signals that `values` does not record as processed, and records them.
+fn take_unprocessed<'p>(policy: &'p Policy, values: &mut ParameterValues) -> Vec<Signal<'p>> {
+    let key = format!("{SCALED}{}", policy.name);
+    let through = values.get(&key).and_then(|last| last.value.as_u64());
+    let new = policy.signals.iter();
+    let new = new.filter(|row| row.index > through.unwrap_or(0));
+    if let Some(last) = new.clone().map(|row| row.index).max() {
         let value = ParameterValue {
             value: json!(last),
             hidden: true,
             given: false,
         };
-        noted.insert(done, value);
-        by.push(policy.name.clone());
+        values.insert(key, value);
     }
-    signals.sort_by_key(|signal| signal.row.index);
-    let mut scaled = noted.clone();
-    let mut counts = false;
-    for signal in signals {
-        counts |= signal.scale(&mut scaled);
-    }
-    Ok(counts.then_some(Heard { by, scaled, noted }))
+    new.map(|row| (policy, row)).collect()
 }
 
-impl Signal<'_> {
-    /// Has the group as large as this makes it. False: it came too soon, and as in Heat that is none.
-    fn scale(&self, values: &mut ParameterValues) -> bool {
-        let Some(scale) = Scale::of(values, self.group) else {
-            return false;
+fn record(policies: &[Policy], (signalled, row): Signal<'_>, revision: u64) -> LastScaling {
+    let cooldowns = policies
+        .iter()
+        .filter(|policy| policy.group == signalled.group)
+        .filter_map(|it| Some((it.name.to_string(), number(&it.properties, "cooldown")?)));
+    LastScaling {
+        policy: signalled.name.to_string(),
+        index: row.index,
+        revision,
+        policy_cooldowns: cooldowns.collect(),
+        ..LastScaling::default()
+    }
+}
+
+/// Rejects the signals to a group that arrived during a change of its members or in a cooldown.
+struct Gate<'a> {
+    group: &'a str,
+    activity: &'a dyn Activity,
+    /// `None` also if a release that did not write the record made the last resize.
+    last: Option<LastScaling>,
+    /// The start of the cooldown. As in Heat, a resize that failed starts none.
+    cooldown_from_ms: Option<u64>,
+    /// The log index up to which signals are known to be outdated by a later change.
+    changed_at: u64,
+}
+
+impl<'a> Gate<'a> {
+    fn new(
+        group: &'a str,
+        scale: Scale,
+        values: &ParameterValues,
+        activity: &'a dyn Activity,
+    ) -> Result<Self, Refused> {
+        let last = LastScaling::of(values, group);
+        let end = match &last {
+            Some(last) => activity.last_change(group, last.index, last.revision)?,
+            None => None,
         };
-        let cooldown_ms = number(&self.said, "cooldown").unwrap_or(0.0) * 1000.0;
-        let rested = scale
-            .scaled_ms
-            .map(|scaled_ms| self.row.wall_ms.saturating_sub(scaled_ms) as f64);
-        if rested.is_some_and(|rested| rested < cooldown_ms) {
-            return false;
+        Ok(Self {
+            group,
+            activity,
+            last,
+            cooldown_from_ms: match end {
+                Some(end) => (!end.failed).then_some(end.wall_ms),
+                None => scale.scaled_ms,
+            },
+            changed_at: end.map_or(0, |end| end.index),
+        })
+    }
+
+    fn admits(&mut self, policy: &Policy, signal: &SignalRow) -> Result<bool, Refused> {
+        let seconds = match &self.last {
+            Some(last) => last.cooldown_of(&policy.name),
+            None => number(&policy.properties, "cooldown").unwrap_or(0.0),
+        };
+        let is_cooling = |from_ms| (signal.wall_ms.saturating_sub(from_ms) as f64) < seconds * 1e3;
+        if signal.index <= self.changed_at || self.cooldown_from_ms.is_some_and(is_cooling) {
+            return Ok(false);
         }
-        let size = adjusted(scale.size, &self.said);
-        let size = size.max(scale.min).min(scale.max);
-        if size != scale.size {
-            let scaled_ms = Some(self.row.wall_ms);
-            let scale = Scale {
-                size,
-                scaled_ms,
-                ..scale
-            };
-            scale.put(values, self.group);
+        // An update can change the members too.
+        let change = self.activity.last_change(self.group, signal.index, 0)?;
+        if let Some(change) = change {
+            self.changed_at = change.index;
         }
-        true
+        Ok(change.is_none())
     }
 }
 
@@ -181,105 +271,4 @@ fn adjusted(size: u64, said: &Map<String, Value>) -> u64 {
 }
 
 #[cfg(test)]
-mod tests {
-    use anneal_template::Known;
-
-    use super::*;
-
-    /// Policies refer to nothing but their group.
-    struct Nothing;
-
-    impl Lookup for Nothing {
-        fn stack_id(&self) -> Option<String> {
-            None
-        }
-
-        fn reference_id(&self, _: &str) -> Option<Known> {
-            None
-        }
-
-        fn attribute(&self, _: &str, _: &str) -> Option<Known> {
-            None
-        }
-    }
-
-    fn policy(name: &str, said: Value, signals: &[(u64, u64)]) -> Signalled {
-        let body = json!({"properties": said, "type": SCALING_POLICY, "v": 1});
-        let signal = |(index, wall_ms): &(u64, u64)| SignalRow {
-            index: *index,
-            wall_ms: *wall_ms,
-            body: bytes::Bytes::new(),
-        };
-        Signalled {
-            name: name.into(),
-            body: body.to_string().into(),
-            referred: vec!["group".into()],
-            signals: signals.iter().map(signal).collect(),
-        }
-    }
-
-    /// The values of a stack with a group of 1 to 5 members that has so many.
-    fn group(size: u64) -> ParameterValues {
-        let value = ParameterValue {
-            value: json!({"size": size, "min": 1, "max": 5}),
-            hidden: true,
-            given: false,
-        };
-        ParameterValues::from([("$group.group".to_owned(), value)])
-    }
-
-    fn size(policies: &[Signalled], size: u64) -> Option<u64> {
-        let heard = heard(policies, &Nothing, &group(size)).unwrap()?;
-        assert!(
-            super::heard(policies, &Nothing, &heard.scaled)
-                .unwrap()
-                .is_none()
-        );
-        assert!(
-            super::heard(policies, &Nothing, &heard.noted)
-                .unwrap()
-                .is_none()
-        );
-        Some(Scale::of(&heard.scaled, "group").unwrap().size)
-    }
-
-    #[test]
-    fn signals_of_several_policies_count_one_after_the_other_each_within_the_bounds() {
-        let change = |by: i64| json!({"scaling_adjustment": by});
-        let up = policy("up", change(2), &[(7, 0)]);
-        let down = policy("down", change(-1), &[(8, 0)]);
-        assert_eq!(size(&[down, up], 3), Some(4));
-        let up = policy("up", change(1), &[(7, 0), (8, 0), (9, 0)]);
-        let down = policy("down", change(-1), &[(10, 0)]);
-        assert_eq!(size(&[down, up], 4), Some(4), "there are never more than 5");
-    }
-
-    #[test]
-    fn what_changes_nothing_is_heard_and_begins_no_rest() {
-        let said = json!({"scaling_adjustment": 1, "cooldown": 60});
-        let up = policy("up", said.clone(), &[(7, 1000)]);
-        let heard = heard(&[up], &Nothing, &group(5)).unwrap().unwrap();
-        assert_eq!(Scale::of(&heard.scaled, "group").unwrap().scaled_ms, None);
-        let up = policy("up", said, &[(7, 1000), (8, 2000)]);
-        assert_eq!(size(&[up], 1), Some(2), "the second came too soon");
-    }
-
-    #[test]
-    fn a_size_is_adjusted_as_heat_adjusts_it() {
-        let adjusted = |size, kind: &str, adjustment: i64, least: Option<u64>| {
-            let said = json!({
-                "adjustment_type": kind, "scaling_adjustment": adjustment, "min_adjustment_step": least,
-            });
-            adjusted(size, said.as_object().unwrap())
-        };
-        assert_eq!(adjusted(3, "change_in_capacity", 2, None), 5);
-        assert_eq!(adjusted(3, "change_in_capacity", -5, None), 0);
-        assert_eq!(adjusted(3, "exact_capacity", 7, None), 7);
-        let percent = "percent_change_in_capacity";
-        assert_eq!(adjusted(10, percent, 25, None), 12);
-        assert_eq!(adjusted(10, percent, -25, None), 8);
-        assert_eq!(adjusted(3, percent, 10, None), 4, "less than one is one");
-        assert_eq!(adjusted(3, percent, -10, None), 2);
-        assert_eq!(adjusted(10, percent, 10, Some(3)), 13);
-    }
-}
+mod tests;

@@ -71,7 +71,7 @@ fn resource_group() -> TypeSchema {
     let removed = PropertySchema::new(
         "resource_list",
         &[Kind::List],
-        "Names of members, or the ids of their objects.",
+        "Member names, or references as shown by `refs_map`.",
     );
     let mode = PropertySchema::new(
         "removal_policies_mode",
@@ -180,7 +180,7 @@ fn scaled_group() -> TypeSchema {
         ),
         size(
             "cooldown",
-            "Seconds after a change of size in which policies do nothing.",
+            "Seconds after scaling ends in which signals are ignored, for policies without a cooldown.",
         ),
         PropertySchema {
             nested: Some(Nested::Keys(batch)),

@@ -57,7 +57,7 @@ impl Default for ScalingPolicyProvider {
             .required(),
             number(
                 "cooldown",
-                "Seconds after a change in which signals do nothing.",
+                "Seconds after scaling ends in which signals are ignored. Defaults to the group's cooldown.",
             ),
             number(
                 "min_adjustment_step",
