@@ -18,7 +18,10 @@ use crate::listed::older_text;
 use crate::literal::Reporter;
 use crate::lookup::LookupTable;
 use crate::moved::{Moved, moved};
-use crate::nested::{Grown, Inside, Level, NESTED, OF_MEMBER, Wanted, join, keep_heard};
+use crate::nested::{
+    Deployed, DeployedGroups, Grown, Inside, Level, NESTED, OF_MEMBER, Wanted, former_names, join,
+    keep_heard,
+};
 use crate::older::in_todays_words;
 use crate::order::in_order;
 use crate::output;
@@ -67,8 +70,16 @@ pub struct Input<'a> {
 
 /// Compiles a whole template, or tells all that is wrong.
 pub fn compile(input: &Input<'_>) -> Result<Compiled, Problems> {
+    compile_update(input, None)
+}
+
+/// Like [`compile`], for a stack whose `deployed` members decide which ones its groups keep.
+pub fn compile_update(
+    input: &Input<'_>,
+    deployed: Option<&dyn DeployedGroups>,
+) -> Result<Compiled, Problems> {
     let mut collector = Collector::new(input.limits.problems);
-    let compiled = compile_into(input, None, &mut collector);
+    let compiled = compile_into(input, None, deployed, &mut collector);
     finish(collector, compiled, |compiled, warnings| {
         compiled.warnings = warnings
     })
@@ -81,7 +92,7 @@ pub fn inside(input: &Input<'_>, resource: &str) -> Result<Option<Inside>, Probl
         found: RefCell::default(),
     };
     let mut collector = Collector::new(input.limits.problems);
-    let compiled = compile_into(input, Some(&wanted), &mut collector);
+    let compiled = compile_into(input, Some(&wanted), None, &mut collector);
     let compiled = finish(collector, compiled, |_, _| {})?;
     Ok(wanted.end(compiled.resources))
 }
@@ -164,6 +175,7 @@ pub(crate) fn says_nothing(text: &str) -> bool {
 fn compile_into(
     input: &Input<'_>,
     wanted: Option<&Wanted>,
+    deployed: Option<&dyn DeployedGroups>,
     collector: &mut Collector,
 ) -> Option<Compiled> {
     let source = collector.source(input.template.name);
@@ -207,12 +219,17 @@ fn compile_into(
             .or_else(|| Delegated::kept(input.previous?)),
         Reporter { collector, source },
     );
+    let former_names = former_names(sections.moved, sections.resources);
     let around = Surroundings {
         environment: &environment,
         catalog: input.catalog,
         providers: &providers,
         previous: input.previous,
         wanted,
+        deployed: Deployed {
+            groups: deployed,
+            former_names: Some(&former_names),
+        },
     };
     let mut compiler = ResourceCompiler::new(collector, source, around, &conditions);
     let whole = Whole {

@@ -58,7 +58,7 @@ mod value;
 mod yaql;
 
 pub use body::with_sleep;
-pub use compile::{Input, SourceText, compile, inside};
+pub use compile::{Input, SourceText, compile, compile_update, inside};
 pub use definition::{
     Compiled, CompiledOutput, CompiledResource, CustomCheck, Definition, DeletionPolicy,
     DriftPolicy, FileContent, Files, Fragment, Head, Meta, ParameterValue, ParameterValues,
@@ -80,8 +80,9 @@ pub use locate::{Places, Step};
 pub use moved::Moved;
 pub use nested::mark_known;
 pub use nested::{
-    IDS, Inside, KNOWN, KNOWN_ATTRIBUTE, SCALED, SCALING_POLICY, Scale, Through, bring_heard,
-    forget_refused, is_group, is_kept, is_nested, longest_pause_ms, nests, note_group, put_known,
+    ALL_GROUPS, DeployedGroups, Inside, KNOWN, KNOWN_ATTRIBUTE, LastScaling, MemberHealth,
+    MemberReferences, SCALED, SCALING_POLICY, Scale, Through, bring_heard, forget_refused,
+    is_group, is_kept, is_nested, longest_pause_ms, nests, note_group, put_known, reference_text,
     refuse_known, refuse_used, refusing,
 };
 pub use patch::{

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use anneal_provider::Registry;
 use anneal_statemachine::{
     command::{Difference, StackOptions},
     digest::Digest,
     id::{Revision, StackId, Text},
     row::{DefinitionRow, DesiredRow, RevisionRow},
 };
+use anneal_template::{Lookup, MemberHealth};
 use bytes::Bytes;
 
 use super::{
@@ -178,6 +180,14 @@ impl Stored for Shelf {
 
     fn ids(&self, _stack: StackId, _resource: &str) -> Vec<String> {
         Vec::new()
+    }
+
+    fn lookup<'a>(&'a self, _: &'a Registry, _: StackId) -> Box<dyn Lookup + 'a> {
+        Box::new(super::NothingKnown)
+    }
+
+    fn member_health(&self, _: StackId, _: &str) -> BTreeMap<String, MemberHealth> {
+        BTreeMap::new()
     }
 
     fn feature_level(&self) -> u32 {

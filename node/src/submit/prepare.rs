@@ -11,7 +11,7 @@ use anneal_statemachine::{
     outcome::Rejection,
 };
 use anneal_template::{
-    self as template, CustomCheck, Delegated, Files, Limits, MapCatalog, Moved, ParameterValue,
+    self as template, CustomCheck, Delegated, DeployedGroups, Files, Limits, MapCatalog, Moved,
     ParameterValues, SourceText,
 };
 use serde_json::Value;
@@ -19,6 +19,7 @@ use serde_json::Value;
 use super::{
     absent,
     define::Definer,
+    deployed::DeployedStack,
     difference::{self, Declared},
     export::Left as Exported,
     import::{
@@ -28,7 +29,7 @@ use super::{
     patch,
     programs::{Programs, check_hosted},
     questions::{Checkers, Questions},
-    reading::{StackNow, Stored, each_desired},
+    reading::{StackNow, Stored},
     receive::{Received, Text},
     refusal::{self, Invalid, Refused},
     renamed::note_renamed,
@@ -125,10 +126,6 @@ impl Compiler {
         if let Some(now) = &base {
             before.parameters = values(stored, now)?;
             template::forget_refused(&mut before.parameters);
-            let document = &received.document.data;
-            if document.windows(REMOVES.len()).any(|part| part == REMOVES) {
-                note_ids(stored, now, &mut before.parameters);
-            }
             before.deleting = now.deleting;
             before.converged = stored.is_converged(now.id);
         } else {
@@ -164,7 +161,12 @@ impl Compiler {
     ) -> Result<Prepared, Refused> {
         let header = given.header;
         let level = stored.feature_level();
-        let (declared, left) = self.declare(level, given, before, options)?;
+        let deployed = base.as_ref();
+        let deployed = deployed.map(|now| DeployedStack::new(self, stored, header, now));
+        let groups = deployed.as_ref().map(|it| it as &dyn DeployedGroups);
+        let declared = self.declare(level, given, before, options, groups);
+        deployed.map_or(Ok(()), DeployedStack::finish)?;
+        let (declared, left) = declared?;
         check_hosted(level, &declared.resources)?;
         let mut imports = imports(&header.imports)?;
         let mut warnings = left.warnings;
@@ -222,7 +224,9 @@ impl Compiler {
             files: &received.files,
             left: received.is_export.then_some(&received.left),
         };
-        let declared = self.within(received).declare(0, &given, &nothing, options);
+        let declared = self
+            .within(received)
+            .declare(0, &given, &nothing, options, None);
         received.memory.check()?;
         let (declared, left) = declared?;
         // What no entry of the log could hold is refused when it is submitted.
@@ -263,11 +267,13 @@ impl Compiler {
         given: &Given<'_>,
         before: &Before,
         options: StackOptions,
+        deployed: Option<&dyn DeployedGroups>,
     ) -> Result<(Declared, Left), Refused> {
         let header = given.header;
         let previous = Some(&before.parameters);
         let programs = Programs::of(self, previous, !header.delegated.is_empty());
-        let mut compiled = template::compile(&template::Input {
+        let delegated = delegated(header)?;
+        let input = template::Input {
             stack_name: &header.name,
             namespace: &header.namespace,
             template: given.template,
@@ -275,10 +281,11 @@ impl Compiler {
             parameters: given.parameters,
             files: given.files,
             previous: previous.filter(|values| !values.is_empty() && !before.deleting),
-            delegated: delegated(header)?.as_ref(),
+            delegated: delegated.as_ref(),
             catalog: &programs,
             limits: &self.limits,
-        })?;
+        };
+        let mut compiled = template::compile_update(&input, deployed)?;
         let pause_ms = template::longest_pause_ms(&compiled.parameters, &before.parameters);
         let most_ms = options.timeout_ms.unwrap_or(header.usual_timeout_ms);
         if most_ms > 0 && pause_ms >= most_ms {
@@ -467,29 +474,6 @@ struct Left {
     parameters: ParameterValues,
     moved: Moved,
     warnings: Vec<v1::Problem>,
-}
-
-/// Where a group is told which members go, they may be called by the ids of their objects.
-const REMOVES: &[u8] = b"removal_policies";
-
-/// Puts the names of resources within groups among the values, by the ids of their objects.
-fn note_ids(stored: &dyn Stored, now: &StackNow, values: &mut ParameterValues) {
-    let mut names = Vec::new();
-    each_desired(stored, now.id, |name, _| {
-        if template::is_nested(&name) {
-            names.push(name);
-        }
-    });
-    let ids = names.iter().flat_map(|name| {
-        let ids = stored.ids(now.id, name).into_iter();
-        ids.map(|id| (id, Value::from(&**name)))
-    });
-    let value = ParameterValue {
-        value: Value::Object(ids.collect()),
-        hidden: true,
-        given: false,
-    };
-    values.insert(template::IDS.to_owned(), value);
 }
 
 /// What matters to a declaration of the one before; nothing if there was none.

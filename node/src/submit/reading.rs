@@ -1,12 +1,16 @@
 //! What a submission reads of the stored stacks, as single look-ups and pages, so that nothing holds the state for
 //! long. Knows nothing of how it is kept.
 
+use std::collections::BTreeMap;
+
+use anneal_provider::Registry;
 use anneal_statemachine::{
     command::StackOptions,
     digest::Digest,
     id::{Revision, StackId, Text},
     row::{DefinitionRow, DesiredRow, RevisionRow, Stop},
 };
+use anneal_template::{Lookup, MemberHealth};
 use bytes::Bytes;
 
 use super::refusal::Refused;
@@ -72,6 +76,12 @@ pub trait Stored: Send + Sync {
 
     /// The ids of a resource's object: its provider's, and what `get_resource` gives.
     fn ids(&self, stack: StackId, resource: &str) -> Vec<String>;
+
+    /// The references and attributes of the stack's objects.
+    fn lookup<'a>(&'a self, registry: &'a Registry, stack: StackId) -> Box<dyn Lookup + 'a>;
+
+    /// The health of each member of a group, by name.
+    fn member_health(&self, stack: StackId, group: &str) -> BTreeMap<String, MemberHealth>;
 
     /// Whether a resource has an object, or may have one.
     fn may_exist(&self, stack: StackId, resource: &str) -> bool;

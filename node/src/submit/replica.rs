@@ -1,8 +1,12 @@
 //! The replica as the stored stacks that a submission reads. Each look-up holds the state for as long as it takes, and
 //! a page for some tenths of a millisecond.
 
-use std::{collections::BTreeSet, io};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+};
 
+use anneal_provider::Registry;
 use anneal_statemachine::{
     StateMachine,
     digest::Digest,
@@ -10,13 +14,17 @@ use anneal_statemachine::{
     row::{DefinitionRow, DesiredRow, Pending, RevisionRow, RowKey, RowValue, StackRow},
     view::Status,
 };
+use anneal_template::{Lookup, MemberHealth};
 use bytes::Bytes;
 
 use super::{
     reading::{PAGE, Page, StackNow, Stored},
     refusal::Refused,
 };
-use crate::replica::{Replica, Rows};
+use crate::{
+    preview::values::{Secret, StackValues},
+    replica::{Replica, Rows},
+};
 
 impl Stored for Replica {
     fn stack(&self, namespace: &str, name: &str) -> Option<StackNow> {
@@ -100,6 +108,19 @@ impl Stored for Replica {
         let reference = reference.and_then(|row| serde_json::from_slice::<String>(&row.bytes).ok());
         let physical_id = physical_id.map(|id| id.to_string());
         physical_id.into_iter().chain(reference).collect()
+    }
+
+    fn lookup<'a>(&'a self, registry: &'a Registry, stack: StackId) -> Box<dyn Lookup + 'a> {
+        Box::new(StackValues {
+            replica: self,
+            registry,
+            stack,
+            secret: Secret::Any,
+        })
+    }
+
+    fn member_health(&self, stack: StackId, group: &str) -> BTreeMap<String, MemberHealth> {
+        super::members::health(self, stack, group)
     }
 
     fn feature_level(&self) -> u32 {

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use serde_json::Value as Json;
 
 use super::batches::After;
-use super::group::{Before, Group, Member};
+use super::group::{Before, Group, Member, REMOVAL_POLICIES};
 use super::join::{self, Has, Joint, references_in};
+use super::known::keep_group_state;
 use super::template::{Loaded, output};
 use super::{Around, HIDDEN_WITHIN, LEVELS, Level, Nest};
 use crate::body::write_text;
@@ -37,8 +38,6 @@ pub const SCALING_POLICY: &str = "OS::Heat::ScalingPolicy";
 pub const SCALED: &str = "$scaled.";
 /// What the names begin with under which it stands why such values can't be used.
 pub(super) const REFUSED: &str = "$refused.";
-/// The name under which whoever compiles a stack again may give the names of resources by the ids of their objects.
-pub const IDS: &str = "$ids";
 /// The attribute that is it.
 pub const KNOWN_ATTRIBUTE: &str = "known";
 
@@ -152,6 +151,7 @@ impl<'a> ResourceCompiler<'a, '_> {
             Nest::Stack => return None,
             _ if used == Some(Json::Null) => {
                 self.check_one(nest, properties, stem, scope, uses);
+                keep_group_state(&mut grown.kept, self.around.previous, &stem.name);
                 Has::Unknown
             }
             Nest::Template(loaded) => {
@@ -361,15 +361,13 @@ impl<'a> ResourceCompiler<'a, '_> {
         uses: &mut Uses,
     ) -> Option<Has> {
         let name = format!("{KEPT}{}", stem.name);
-        let kept = self.around.previous.and_then(|values| values.get(&name));
-        let ids = self.around.previous.and_then(|values| values.get(IDS));
-        let own = format!("{}/", stem.name);
+        let (previous, deployed) = (self.around.previous, self.around.deployed);
+        let path = deployed.stored_path(&stem.name, previous);
+        let kept = previous.and_then(|values| values.get(&format!("{KEPT}{path}")));
         let before = Before {
             kept: kept.map(|kept| &kept.value),
-            ids: &|id| {
-                let name = ids?.value.get(id)?.as_str()?;
-                name.strip_prefix(&own).map(str::to_owned)
-            },
+            path: &path,
+            deployed: deployed.groups,
             most: scope.limits.resources.saturating_sub(grown.resources.len()),
         };
         let found = match group.members(properties, &stem.update_policy, &before) {
@@ -379,6 +377,11 @@ impl<'a> ResourceCompiler<'a, '_> {
                 return None;
             }
         };
+        for message in found.warnings {
+            let (own, position) = (stem.entry.name(), stem.entry.value.position());
+            let path = format!("resources.{own}.properties.{REMOVAL_POLICIES}");
+            self.collector.warning(self.source, position, path, message);
+        }
         if !found.kept.is_null() {
             let value = ParameterValue {
                 value: found.kept,
@@ -389,6 +392,7 @@ impl<'a> ResourceCompiler<'a, '_> {
         }
         if let Some(wanted) = self.around.wanted {
             wanted.note_group(&stem.name, &found.members);
+            wanted.note_removal_entries(&stem.name, found.listed);
         }
         let names: Vec<String> = found
             .members

@@ -12,6 +12,10 @@ use crate::evaluate::{Known, Lookup, evaluate_value};
 use crate::parameter::Parameters;
 use crate::value::{Entries, Value};
 
+/// Selects all groups in [`inside`](fn@crate::inside), in place of a resource name. The result has
+/// one output per group: its `refs_map`, named by the group's path.
+pub const ALL_GROUPS: &str = "//";
+
 /// A nested template.
 #[derive(Clone, Debug, Default)]
 pub struct Inside {
@@ -23,6 +27,8 @@ pub struct Inside {
     pub outputs: Vec<CompiledOutput>,
     /// What the members of a group are declared to be.
     pub members: Vec<CompiledOutput>,
+    /// The entries of each group's `removal_policies`, by path. Only set for [`ALL_GROUPS`].
+    pub removal_entries: BTreeMap<String, BTreeSet<String>>,
     /// The bodies of resources that stand for others, by name.
     stems: BTreeMap<String, Vec<u8>>,
 }
@@ -58,8 +64,7 @@ impl Wanted {
             description: described.map_or("", |text| text.written()).to_owned(),
             parameters: given.collect(),
             outputs: outputs.to_vec(),
-            members: Vec::new(),
-            stems: BTreeMap::new(),
+            ..Inside::default()
         });
     }
 
@@ -86,8 +91,24 @@ impl Wanted {
         });
     }
 
+    /// Records the entries of a group's `removal_policies`, if all groups are selected.
+    pub(super) fn note_removal_entries(&self, name: &str, entries: BTreeSet<String>) {
+        if self.name == ALL_GROUPS {
+            let mut found = self.found.borrow_mut();
+            let all = found.get_or_insert_default();
+            all.removal_entries.insert(name.to_owned(), entries);
+        }
+    }
+
     /// Notes what that group gives.
     pub(super) fn note_attributes(&self, name: &str, joint: &Joint) {
+        if self.name == ALL_GROUPS {
+            let attributes = joint.of_group(name).into_iter();
+            let references = attributes.filter(|(attribute, _)| *attribute == "refs_map");
+            let mut found = self.found.borrow_mut();
+            let outputs = &mut found.get_or_insert_default().outputs;
+            outputs.extend(references.map(|(_, value)| giving(name, &value)));
+        }
         if self.name != name {
             return;
         }

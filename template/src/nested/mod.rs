@@ -24,11 +24,13 @@ use crate::value::Value;
 
 pub use batches::{is_group, longest_pause_ms};
 pub(crate) use expand::Grown;
-pub use expand::{IDS, KNOWN, KNOWN_ATTRIBUTE, SCALED, SCALING_POLICY};
-pub(crate) use group::Group;
-pub use group::{Scale, note_group};
+pub use expand::{KNOWN, KNOWN_ATTRIBUTE, SCALED, SCALING_POLICY};
+pub(crate) use group::{Deployed, Group, former_names};
+pub use group::{
+    DeployedGroups, LastScaling, MemberHealth, MemberReferences, Scale, note_group, reference_text,
+};
 pub(crate) use inside::Wanted;
-pub use inside::{Inside, Through};
+pub use inside::{ALL_GROUPS, Inside, Through};
 pub use join::refusing;
 pub(crate) use join::{join, references_in};
 pub(crate) use known::keep_heard;
@@ -105,7 +107,7 @@ pub fn nests(type_name: &str) -> bool {
 
 /// Whether this stands among the hidden parameters only because the stack keeps it for itself there. It is no secret.
 pub fn is_kept(name: &str) -> bool {
-    [NESTED, IDS].contains(&name)
+    name == NESTED
         || [expand::KEPT, KNOWN, SCALED, expand::REFUSED]
             .iter()
             .any(|begin| name.starts_with(begin))

@@ -289,6 +289,7 @@ impl<'a> Stack<'a> {
             providers: self.providers,
             previous: None,
             wanted: None,
+            deployed: Default::default(),
         };
         ResourceCompiler::new(collector, source, around, self.conditions)
     }

@@ -14,7 +14,7 @@ use crate::environment::{Environment, is_template_file};
 use crate::files;
 use crate::fold::{Folder, Neighbour, Scope, Uses};
 use crate::literal::{Reporter, write_json};
-use crate::nested::{KNOWN, Nest, SCALING_POLICY, Templates, Wanted};
+use crate::nested::{Deployed, KNOWN, Nest, SCALING_POLICY, Templates, Wanted};
 use crate::pattern::Patterns;
 use crate::place::{Place, Step};
 use crate::problem::{Collector, Position, Reported, SourceId};
@@ -105,6 +105,7 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) previous: Option<&'a ParameterValues>,
     /// A nested template of which more is to be told.
     pub(crate) wanted: Option<&'a Wanted>,
+    pub(crate) deployed: Deployed<'a>,
 }
 
 /// Compiles the resources of one text after the other.
