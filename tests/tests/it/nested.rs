@@ -265,3 +265,58 @@ fn a_pause_between_batches_outlives_the_member_that_began_it() {
     let again = anneal.ok(&update);
     assert!(again.out.contains("nothing to change"), "{}", again.out);
 }
+
+const POOL: &str = "heat_template_version: 2021-04-16
+parameters: { size: { type: number, default: 3 } }
+resources:
+  pool:
+    type: OS::Heat::AutoScalingGroup
+    properties:
+      min_size: 1
+      max_size: 9
+      desired_capacity: { get_param: size }
+      cooldown: 3600
+      resource: { type: member.yaml }
+  less:
+    type: OS::Heat::ScalingPolicy
+    properties: { auto_scaling_group_id: { get_resource: pool }, adjustment_type: change_in_capacity, scaling_adjustment: -1 }
+outputs:
+  members: { value: { get_attr: [pool, refs_map] } }
+";
+
+const POOL_MEMBER: &str = "heat_template_version: 2021-04-16
+resources: { box: { type: OS::Heat::TestResource } }
+";
+
+#[test]
+fn member_choice_and_cooldown_survive_a_leader_change_and_a_rollback() {
+    let mut cluster = Cluster::start(3, &[]);
+    fs::write(cluster.dir().join("pool.yaml"), POOL).expect("a template");
+    fs::write(cluster.dir().join("member.yaml"), POOL_MEMBER).expect("a template");
+    let anneal = cluster.anneal();
+    let run = |command: &str| anneal.ok(&command.split(' ').collect::<Vec<_>>());
+    let has = |expected: &[&str]| {
+        eventually("the group has its members", PATIENCE, || {
+            let outputs = anneal.json(&["stack", "outputs", "pool"])?;
+            let members = outputs["members"].as_object();
+            let is_so = members.is_some_and(|members| members.keys().eq(expected));
+            is_so.then_some(()).ok_or(format!("{outputs}"))
+        });
+    };
+    run("stack create pool -f pool.yaml --drift report --wait=2m");
+    run("resource mark pool pool/1");
+    run("resource signal pool less");
+    has(&["0", "2"]);
+
+    let leader = cluster.leader();
+    cluster.members[leader].kill();
+    run("resource signal pool less");
+    let again = run("stack update pool -f pool.yaml");
+    assert!(again.out.contains("nothing to change"), "{}", again.out);
+    run("stack update pool -f pool.yaml -p size=4 --wait=2m");
+    has(&["0", "2", "3", "4"]);
+    run("stack rollback pool --to=2 --wait=2m");
+    has(&["0", "2"]);
+    run("stack update pool -f pool.yaml -p size=4 --wait=2m");
+    has(&["0", "2", "5", "6"]);
+}
