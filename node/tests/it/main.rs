@@ -11,6 +11,7 @@ mod engine;
 mod engine_converge;
 mod engine_failover;
 mod golden;
+mod group_members;
 mod heat_answers;
 mod heat_pages;
 mod hostile_bytes;
