@@ -384,13 +384,13 @@ async fn signals_during_scaling_are_ignored() {
 async fn cooldown_starts_when_scaling_ends() {
     let stack = Fixture::with(&scaling_group(1)).await;
     stack
-        .apply(&patch(&json!({ "delay": 3, "cooldown": 3 })))
+        .apply(&patch(&json!({ "delay": 5, "cooldown": 5 })))
         .await;
     stack.signal("more").await;
     stack.wait_for(3, "converged").await;
     // The first signal is older than the cooldown by now.
     stack.signal("more").await;
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    tokio::time::sleep(Duration::from_secs(5)).await;
     stack.wait_for(3, "converged").await;
     stack.signal("more").await;
     stack.wait_for(4, "converged").await;
