@@ -32,6 +32,9 @@ pub struct Fault {
     method: String,
     path: Regex,
     way: Way,
+    body: Option<Value>,
+    ignores_filters: bool,
+    page_size: Option<usize>,
     delay: Duration,
     retry_after: Option<u64>,
     left: Option<u32>,
@@ -42,6 +45,10 @@ pub struct Fault {
 pub(crate) struct Spoilt {
     pub(crate) before: Option<u16>,
     pub(crate) after: Option<u16>,
+    /// Replaces the default body of a response with the status `before`.
+    pub(crate) body: Option<Value>,
+    pub(crate) ignores_filters: bool,
+    pub(crate) page_size: Option<usize>,
     pub(crate) cut: bool,
     pub(crate) delay: Duration,
     pub(crate) retry_after: Option<u64>,
@@ -65,6 +72,9 @@ impl Fault {
             method: method.to_owned(),
             path,
             way: Way::Slowly,
+            body: None,
+            ignores_filters: false,
+            page_size: None,
             delay: Duration::ZERO,
             retry_after: None,
             left: None,
@@ -76,6 +86,32 @@ impl Fault {
     pub fn refused(self, status: u16) -> Self {
         let way = Way::Refused(status);
         Self { way, ..self }
+    }
+
+    /// Responds with `status` and `body` without carrying the call out. A string is sent as HTML.
+    #[must_use]
+    pub fn responds(self, status: u16, body: Value) -> Self {
+        let body = Some(body);
+        Self {
+            body,
+            ..self.refused(status)
+        }
+    }
+
+    /// Drops every query parameter except `limit` and `marker`, like a backend without filters.
+    #[must_use]
+    pub fn ignores_filters(self) -> Self {
+        Self {
+            ignores_filters: true,
+            ..self
+        }
+    }
+
+    /// Limits listings to `objects` per page, whatever the request asks for.
+    #[must_use]
+    pub fn page_size(self, objects: usize) -> Self {
+        let page_size = Some(objects);
+        Self { page_size, ..self }
     }
 
     /// Carries the call out, and answers `status` all the same.
@@ -159,12 +195,15 @@ pub(crate) fn spoil(faults: &mut [Fault], service: &str, method: &str, path: &st
             *left -= 1;
         }
         spoilt.delay += fault.delay;
+        spoilt.ignores_filters |= fault.ignores_filters;
+        spoilt.page_size = spoilt.page_size.or(fault.page_size);
         match fault.way {
             Way::Slowly => continue,
             Way::Refused(status) => spoilt.before = Some(status),
             Way::Denied(status) => spoilt.after = Some(status),
             Way::CutOff => spoilt.cut = true,
         }
+        spoilt.body.clone_from(&fault.body);
         spoilt.retry_after = fault.retry_after;
         found = true;
     }

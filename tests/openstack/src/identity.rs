@@ -46,6 +46,8 @@ pub(crate) struct Identity {
     sessions: BTreeMap<String, Session>,
     /// Ids of catalog entries by what they are of: they stay the same.
     catalog_ids: BTreeMap<String, String>,
+    /// Additional regions, which the catalog lists before the first region.
+    pub(crate) regions: Vec<String>,
 }
 
 impl Identity {
@@ -79,6 +81,15 @@ impl Identity {
         all["projects"] = self.projects.list();
         all["grants"] = json!(self.grants);
         all["trusts"] = self.trusts.list();
+    }
+
+    /// Adds a user who differs from `original` only in id and name.
+    pub(crate) fn copy_user(&mut self, original: &str, name: &str) {
+        let user = self.users.of("name", original).next().cloned();
+        let mut user = user.unwrap_or_default();
+        user["id"] = new_short_id().into();
+        user["name"] = name.into();
+        self.users.add(user);
     }
 
     pub(crate) fn expire_tokens(&mut self) {
@@ -150,18 +161,20 @@ impl Identity {
         };
         let mut catalog = Vec::new();
         for (kind, name, path) in services {
-            let endpoints: Vec<Value> = ["public", "internal", "admin"]
-                .iter()
-                .map(|interface| {
+            let added = self.regions.iter().filter(|_| kind != "identity");
+            let added = added.map(|region| (region.as_str(), format!("{url}/{region}")));
+            let mut endpoints = Vec::new();
+            for (region, url) in added.chain([(crate::seed::REGION, url.to_owned())]) {
+                endpoints.extend(["public", "internal", "admin"].map(|interface| {
                     json!({
-                        "id": id(format!("{kind} {interface}")),
+                        "id": id(format!("{kind} {region} {interface}")),
                         "interface": interface,
-                        "region": crate::seed::REGION,
-                        "region_id": crate::seed::REGION,
+                        "region": region,
+                        "region_id": region,
                         "url": format!("{url}{path}"),
                     })
-                })
-                .collect();
+                }));
+            }
             catalog.push(json!({
                 "endpoints": endpoints,
                 "id": id(kind.to_owned()),

@@ -32,6 +32,7 @@ mod volume;
 mod world;
 
 use std::{
+    collections::BTreeMap,
     io,
     net::{Ipv4Addr, SocketAddr},
     sync::{Arc, Mutex},
@@ -99,6 +100,7 @@ impl StandIn {
         let url = format!("http://{}", listener.local_addr()?);
         let stage = Arc::new(Mutex::new(Stage {
             world: World::new(url.clone(), options.moment),
+            regions: BTreeMap::new(),
             faults: Vec::new(),
             journal: Vec::new(),
             latency: options.latency,
@@ -167,6 +169,29 @@ impl StandIn {
     /// Every token that was handed out is refused from now on.
     pub fn expire_tokens(&self) {
         lock(&self.stage).world.identity.expire_tokens();
+    }
+
+    /// Adds a region with its own objects. The catalog lists the new region first, so clients that
+    /// name no region use it from their next login on.
+    pub fn add_region(&self, name: &str) {
+        let mut stage = lock(&self.stage);
+        let world = World::new(format!("{}/{name}", self.url), stage.world.moment);
+        stage.regions.insert(name.to_owned(), world);
+        stage.world.identity.regions.insert(0, name.to_owned());
+    }
+
+    /// Adds a user with the same project, roles and password as the user `demo`.
+    pub fn add_colleague(&self, name: &str) {
+        lock(&self.stage).world.identity.copy_user("demo", name);
+    }
+
+    /// Changes a user's password. Existing tokens stay valid.
+    pub fn set_password(&self, user: &str, password: &str) {
+        let mut stage = lock(&self.stage);
+        let users = stage.world.identity.users.all_mut();
+        for user in users.filter(|it| it["name"] == user) {
+            user["password"] = password.into();
+        }
     }
 
     /// Nothing goes wrong from now on.

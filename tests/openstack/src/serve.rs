@@ -1,6 +1,8 @@
 //! HTTP: a request becomes a call of one service, faults have their say, and the journal gets a line.
 
 use std::{
+    collections::BTreeMap,
+    mem,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, SystemTime},
 };
@@ -28,6 +30,8 @@ use crate::{
 #[derive(Debug)]
 pub(crate) struct Stage {
     pub(crate) world: World,
+    /// Additional regions by name, each served below `/NAME`. They use the Keystone of `world`.
+    pub(crate) regions: BTreeMap<String, World>,
     pub(crate) faults: Vec<Fault>,
     pub(crate) journal: Vec<Entry>,
     pub(crate) latency: Duration,
@@ -54,6 +58,10 @@ async fn request(
     body: Bytes,
 ) -> Response<Body> {
     let whole = uri.path().trim_start_matches('/');
+    let in_region = whole.split_once('/');
+    let in_region = in_region.filter(|(name, _)| lock(&stage).regions.contains_key(*name));
+    let region = in_region.map(|(name, _)| name.to_owned());
+    let whole = in_region.map_or(whole, |(_, rest)| rest);
     let (service, path) = whole.split_once('/').unwrap_or((whole, ""));
     let service = service.to_owned();
     if let Some(answer) = control(&stage, &method, &service, &body) {
@@ -81,14 +89,20 @@ async fn request(
         ..Call::default()
     };
     // In a task of its own: a call whose caller has gone is carried out all the same.
-    let carried = tokio::spawn(carry_out(stage, entry, call, cut)).await;
+    let carried = tokio::spawn(carry_out(stage, region, entry, call, cut)).await;
     let answer = carried.unwrap_or_else(|error| {
         Answer::new(500, json!({ "stand-in": { "message": error.to_string() } }))
     });
     response(answer, &method)
 }
 
-async fn carry_out(stage: Shared, mut entry: Entry, call: Call, cut: Cut) -> Answer {
+async fn carry_out(
+    stage: Shared,
+    region: Option<String>,
+    mut entry: Entry,
+    mut call: Call,
+    cut: Cut,
+) -> Answer {
     let (spoilt, latency) = {
         let mut stage = lock(&stage);
         let spoilt = spoil(
@@ -100,10 +114,19 @@ async fn carry_out(stage: Shared, mut entry: Entry, call: Call, cut: Cut) -> Ans
         (spoilt, stage.latency)
     };
     sleep(latency + spoilt.delay).await;
+    if spoilt.ignores_filters {
+        call.query
+            .retain(|(name, _)| name == "limit" || name == "marker");
+    }
+    if let Some(size) = spoilt.page_size {
+        call.query.retain(|(name, _)| name != "limit");
+        call.query.push(("limit".to_owned(), size.to_string()));
+    }
     let mut stage = lock(&stage);
-    let mut answer = match spoilt.before {
-        Some(status) => out_of_order(status),
-        None => carried_out(&mut stage.world, &entry.service, call),
+    let mut answer = match (spoilt.before, spoilt.body) {
+        (Some(status), Some(body)) => Answer::new(status, body),
+        (Some(status), None) => out_of_order(status),
+        (None, _) => stage.dispatch(region.as_deref(), &entry.service, call),
     };
     if let Some(status) = spoilt.after {
         answer = out_of_order(status);
@@ -171,6 +194,17 @@ fn control(stage: &Shared, method: &Method, path: &str, body: &[u8]) -> Option<A
 }
 
 impl Stage {
+    /// Carries out a call in an additional region, or else in the first region.
+    fn dispatch(&mut self, region: Option<&str>, service: &str, call: Call) -> Answer {
+        let Some(world) = region.and_then(|name| self.regions.get_mut(name)) else {
+            return carried_out(&mut self.world, service, call);
+        };
+        mem::swap(&mut world.identity, &mut self.world.identity);
+        let answer = carried_out(world, service, call);
+        mem::swap(&mut world.identity, &mut self.world.identity);
+        answer
+    }
+
     /// From now on, everything goes well again.
     pub(crate) fn forget_faults(&mut self) {
         self.faults.clear();
