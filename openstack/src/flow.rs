@@ -107,23 +107,7 @@ impl Flow<'_> {
 
     /// What the stack says of the cloud, but for its secrets: a new password leads to the same place.
     fn asked(&self) -> Recorded {
-        let config = self.call.ctx.config.as_object();
-        let mut config = config.cloned().unwrap_or_default();
-        if let Some(Value::Object(auth)) = config.remove("auth") {
-            let places = [
-                "auth_url",
-                "project_id",
-                "project_name",
-                "project_domain_id",
-                "project_domain_name",
-            ];
-            config.extend(
-                auth.into_iter()
-                    .filter(|(name, _)| places.contains(&name.as_str())),
-            );
-        }
-        config.retain(|_, value| !value.is_object());
-        Recorded::of(&config)
+        Recorded::of(&crate::location::declared(&self.call.ctx.config))
     }
 
     /// What is known of an object that never was whole.
@@ -133,23 +117,6 @@ impl Flow<'_> {
             asked: self.asked(),
             ..Kept::default()
         }
-    }
-
-    /// What is kept of an instance, if it is where this call looks. An engine that is logged in to another project would take
-    /// everything for deleted.
-    fn kept(&self, private: &[u8]) -> Result<Option<Kept>, Failure> {
-        let Some(kept) = Kept::of(private) else {
-            return Ok(None);
-        };
-        let here = &self.call.cloud.place;
-        if kept.place == *here {
-            return Ok(Some(kept));
-        }
-        let message = format!(
-            "it was made in {}, and this engine's credentials are for {here}",
-            kept.place
-        );
-        Err(Failure::refused(message))
     }
 
     /// The same with all that may be beside an object whose making was lost.
@@ -243,14 +210,7 @@ impl Flow<'_> {
         let Some(physical_id) = self.known_id(prior).await? else {
             return Ok(Applied::Gone);
         };
-        let kept = match self.kept(prior.private) {
-            Ok(kept) => kept,
-            // Only who declares another cloud means one; credentials of an engine may be wrong.
-            Err(_) if Kept::of(prior.private).is_some_and(|kept| kept.asked != self.asked()) => {
-                return Ok(needs_replace(vec!["provider".to_owned()]));
-            }
-            Err(failure) => return Err(failure),
-        };
+        let kept = Kept::of(prior.private);
         let Some(object) = look(&self.call, self.kind, &physical_id).await? else {
             return Ok(Applied::Gone);
         };
@@ -379,7 +339,7 @@ impl Flow<'_> {
 
     /// Deletes it, and waits until it is gone.
     pub(crate) async fn delete(&self, prior: Prior<'_>) -> Result<Applied, Failure> {
-        let mut kept = self.kept(prior.private)?;
+        let mut kept = Kept::of(prior.private);
         let found = self.known_id(prior).await?;
         if found.is_some() {
             let known = kept.unwrap_or_else(|| self.half_made());
@@ -430,7 +390,7 @@ impl Flow<'_> {
         prior: Prior<'_>,
         aim: Option<Aim<'_>>,
     ) -> Result<Observed, Failure> {
-        let kept = self.kept(prior.private)?;
+        let kept = Kept::of(prior.private);
         let Some(physical_id) = prior.physical_id else {
             return Ok(Observed::absent());
         };

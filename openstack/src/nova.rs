@@ -17,6 +17,8 @@ use crate::cloud::Service;
 use crate::listing::Collection;
 use crate::object::ResourceType;
 
+pub(crate) use key_pair::KeyPair;
+
 /// Servers as they are in every release of Nova.
 pub(crate) const SERVERS: Collection = Collection {
     service: Service::Compute,
@@ -32,7 +34,7 @@ pub(crate) const SERVERS: Collection = Collection {
 pub(crate) fn kinds() -> Vec<Box<dyn ResourceType>> {
     vec![
         Box::new(server::Server),
-        Box::new(key_pair::KeyPair),
+        Box::new(KeyPair::default()),
         Box::new(server_group::ServerGroup),
         Box::new(flavor::Flavor),
         Box::new(aggregate::HostAggregate),
