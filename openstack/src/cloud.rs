@@ -1,30 +1,24 @@
-//! The clouds that engines know, and a session with each: credentials, catalog and renewed tokens are `openstack_sdk`'s.
+//! The clouds that an engine is connected to, and the resolution of their configurations.
 //!
-//! Knows no resource types. A cloud is told by a configuration as `clouds.yaml` has it, or by the name of one there.
+//! Knows no resource types. A configuration has the keys of a `clouds.yaml` entry, or names one.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
-use anneal_provider::{Failure, FailureClass};
+use anneal_provider::Failure;
 use openstack_sdk::config::{CloudConfig, ConfigFile};
 use openstack_sdk::types::ServiceType;
-use openstack_sdk::{AsyncOpenStack, OpenStackError};
 use serde_json::Value;
 use tokio::sync::OnceCell;
 
 use crate::exchange::Pace;
 use crate::find::Found;
 use crate::listing::{Listings, Recalled};
+use crate::location::{self, FormerEndpoints};
+use crate::login::Logins;
+use crate::session::{Credentials, Session};
 use crate::trust::by_trust;
 use crate::turns::Turns;
-
-/// A service that is busy may take longer for one call than people wait for a page.
-const ANSWER_TIME: Duration = Duration::from_secs(120);
-
-/// Connections that are kept to one service while nothing is asked.
-const IDLE_CONNECTIONS: usize = 32;
 
 /// The services whose objects are made here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,13 +38,13 @@ pub(crate) enum Service {
 }
 
 impl Service {
-    /// Those that most stacks need. Octavia is looked for when something asks for it.
-    const COMMON: [Self; 5] = [
+    pub(crate) const ALL: [Self; 6] = [
         Self::Network,
         Self::Compute,
         Self::Volume,
         Self::Image,
         Self::Identity,
+        Self::LoadBalancer,
     ];
 
     pub(crate) fn service_type(self) -> ServiceType {
@@ -67,118 +61,37 @@ impl Service {
 
 /// A session with one cloud, region and project, as one user.
 pub(crate) struct Cloud {
-    pub(crate) session: AsyncOpenStack,
-    /// Where its objects are, in words that no new password changes: what was made elsewhere is not there.
+    pub(crate) session: Session,
+    /// The project and the configured region, for messages and for `Kept::place`.
     pub(crate) place: String,
+    pub(crate) former_endpoints: FormerEndpoints,
     pub(crate) pace: Pace,
     pub(crate) turns: Turns,
     pub(crate) listings: Listings,
     pub(crate) found: Found,
     pub(crate) recalled: Recalled,
-    /// Where services are, in the versions that are used. The library forgets those when it logs in anew: it gives another address
-    /// then.
-    addresses: tokio::sync::Mutex<BTreeMap<Service, String>>,
-    /// Its credentials are refused, also anew: those of the configuration may be others by now.
-    pub(crate) refused: AtomicBool,
 }
 
 impl Cloud {
-    async fn connect(config: &CloudConfig) -> Result<Self, Failure> {
-        // The library finds its ways to log in among what is linked, and this one is only linked if something refers to it.
-        std::hint::black_box(&openstack_sdk_auth_applicationcredential::ANCHOR);
-        let session = AsyncOpenStack::builder(config)
-            // Tokens stay in memory: the file of a cache would hold them for whoever can read it.
-            .disable_auth_cache(true)
-            .http_timeout(ANSWER_TIME)
-            .http_pool_max_idle_per_host(IDLE_CONNECTIONS)
-            .connect()
-            .await
-            .map_err(|error| not_connected(config, &error))?;
-        for service in Service::COMMON {
-            discover(&session, service).await;
-        }
+    async fn connect(credentials: Credentials) -> Result<Self, Failure> {
+        let session = Session::open(credentials).await?;
+        let project = session.catalog.project.as_deref();
         Ok(Self {
-            place: place(&session).await,
+            place: location::description(project, session.configured_region.as_deref()),
             session,
+            former_endpoints: FormerEndpoints::default(),
             pace: Pace::default(),
             turns: Turns::default(),
             listings: Listings::default(),
             found: Found::default(),
             recalled: Recalled::default(),
-            addresses: tokio::sync::Mutex::default(),
-            refused: AtomicBool::new(false),
         })
-    }
-
-    /// The URL of a path below a service, in the version that is used.
-    pub(crate) async fn url(&self, service: Service, path: &str) -> Result<String, Failure> {
-        use openstack_sdk::api::AsyncClient;
-        let kind = service.service_type();
-        let refused = |error: &dyn std::error::Error| {
-            let message = format!("{kind}: {}", told_whole(error));
-            Failure::nothing_done(FailureClass::Permanent, message)
-        };
-        let endpoint = self.session.get_service_endpoint(&kind, None);
-        let mut endpoint = endpoint.await.map_err(|error| refused(&error))?;
-        let mut addresses = self.addresses.lock().await;
-        if addresses.get(&service).map(String::as_str) != Some(endpoint.url().as_str()) {
-            let is_found = discover(&self.session, service).await;
-            let found = self.session.get_service_endpoint(&kind, None);
-            endpoint = found.await.map_err(|error| refused(&error))?;
-            if is_found {
-                addresses.insert(service, endpoint.url().to_string());
-            }
-        }
-        drop(addresses);
-        let url = endpoint.build_request_url(path);
-        Ok(url.map_err(|error| refused(&error))?.to_string())
     }
 
     /// The project that the session is for.
     pub(crate) fn project_id(&self) -> Option<String> {
-        use openstack_sdk::api::RestClient;
-        self.session.get_current_project()?.id
+        self.session.catalog.project.clone()
     }
-}
-
-/// Finds the versions of a service; whether it has told them. A cloud without it refuses what needs it, by the name of the service.
-async fn discover(session: &AsyncOpenStack, service: Service) -> bool {
-    let service = service.service_type();
-    let found = session.discover_service_endpoint(&service).await;
-    if let Err(error) = &found {
-        tracing::debug!(%service, %error, "no versions");
-    }
-    found.is_ok()
-}
-
-/// Where a session's objects are, however the cloud is spelled: a project has one id everywhere.
-async fn place(session: &AsyncOpenStack) -> String {
-    use openstack_sdk::api::{AsyncClient, RestClient};
-    let project = session.get_current_project().and_then(|project| project.id);
-    let mut region = None;
-    for service in Service::COMMON {
-        let endpoint = session
-            .get_service_endpoint(&service.service_type(), None)
-            .await;
-        region = region.or_else(|| endpoint.ok()?.region().clone());
-    }
-    format!(
-        "project {}, region {}",
-        project.as_deref().unwrap_or("none"),
-        region.as_deref().unwrap_or("none")
-    )
-}
-
-fn not_connected(config: &CloudConfig, error: &OpenStackError) -> Failure {
-    let name = config.name.as_deref().unwrap_or("the cloud");
-    let told = told_whole(error);
-    // What Keystone refuses is refused until somebody changes it; everything else may pass.
-    let class = if told.contains("401") || told.to_lowercase().contains("unauthorized") {
-        FailureClass::Permanent
-    } else {
-        FailureClass::Transient
-    };
-    Failure::nothing_done(class, format!("no session with {name}: {told}"))
 }
 
 /// An error with its causes, each once.
@@ -200,6 +113,7 @@ pub(crate) fn told_whole(error: &dyn std::error::Error) -> String {
 pub(crate) struct Clouds {
     /// The user to whom others hand on their rights.
     pub(crate) trustee: Option<CloudConfig>,
+    logins: Arc<Logins>,
     sessions: Mutex<BTreeMap<String, Arc<OnceCell<Arc<Cloud>>>>>,
 }
 
@@ -215,18 +129,21 @@ impl Clouds {
             if sessions.len() >= MAX_SESSIONS && !sessions.contains_key(&key) {
                 sessions.clear();
             }
-            let refused = |cell: &Arc<OnceCell<Arc<Cloud>>>| {
-                cell.get()
-                    .is_some_and(|cloud| cloud.refused.load(Ordering::Relaxed))
+            let is_retired = |cell: &Arc<OnceCell<Arc<Cloud>>>| {
+                cell.get().is_some_and(|cloud| cloud.session.is_retired())
             };
-            if sessions.get(&key).is_some_and(refused) {
+            if sessions.get(&key).is_some_and(is_retired) {
                 sessions.remove(&key);
             }
             Arc::clone(sessions.entry(key).or_default())
         };
         let connect = async || {
-            let config = configuration(config, self.trustee.as_ref())?;
-            Ok(Arc::new(Cloud::connect(&config).await?))
+            let credentials = Credentials {
+                config: config.clone(),
+                trustee: self.trustee.clone(),
+                logins: Arc::clone(&self.logins),
+            };
+            Ok(Arc::new(Cloud::connect(credentials).await?))
         };
         cell.get_or_try_init(connect).await.map(Arc::clone)
     }

@@ -2,17 +2,17 @@
 //!
 //! Knows services, not types.
 
-use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use anneal_provider::{BootTime, CallContext, Failure, FailureClass};
 use http::header::{ACCEPT, CONTENT_TYPE, HeaderMap, RETRY_AFTER};
 use http::{Method, StatusCode};
-use openstack_sdk::RestError;
 use openstack_sdk::api::{ApiError, AsyncClient};
+use openstack_sdk::{AsyncOpenStack, RestError};
 use serde_json::Value;
 use tokio::sync::watch;
 
+use crate::absence;
 use crate::cloud::{Cloud, Service, told_whole};
 use crate::status::Waiting;
 
@@ -83,6 +83,11 @@ impl<'a> Ask<'a> {
         self
     }
 
+    /// The path and the body, which name the objects that the request is about.
+    fn subject(&self) -> String {
+        format!("{} {}", self.path, self.body.unwrap_or(&Value::Null))
+    }
+
     fn in_words(&self) -> String {
         let path = self.path.split('?').next().unwrap_or_default();
         format!("{} {:?} /{path}", self.method, self.service)
@@ -97,6 +102,7 @@ pub(crate) struct Answer {
     /// What was asked, for people.
     what: String,
     text: String,
+    is_absent: bool,
     retry_after: Option<Duration>,
 }
 
@@ -119,9 +125,23 @@ impl Answer {
         }
     }
 
-    /// Whether it says that there is no such object. Services say so in JSON; a proxy that has lost its service does not.
+    /// Whether the service itself reports that the object does not exist; see [`absence`].
     pub(crate) fn is_absent(&self) -> bool {
-        matches!(self.status, StatusCode::NOT_FOUND | StatusCode::GONE) && self.body.is_object()
+        self.is_absent
+    }
+
+    /// Whether the status means "not found", but the response does not prove absence.
+    fn is_unproven_absence(&self) -> bool {
+        matches!(self.status, StatusCode::NOT_FOUND | StatusCode::GONE) && !self.is_absent
+    }
+
+    /// Whether a 200 response cannot be the service's, such as a proxy's maintenance page.
+    fn is_foreign_page(&self, method: &Method) -> bool {
+        let is_expected = match *method {
+            Method::GET => self.body.is_object(),
+            _ => !self.body.is_null() || matches!(self.text.trim(), "" | "null"),
+        };
+        self.status == StatusCode::OK && !is_expected
     }
 
     /// The service's own words: each has its own envelope around `message`.
@@ -151,10 +171,16 @@ impl Answer {
     /// The failure that an unexpected answer is.
     pub(crate) fn failure(&self) -> Failure {
         let words = self.message();
-        let message = match words.is_empty() {
+        let mut message = match words.is_empty() {
             true => format!("{}: {}", self.what, self.status),
             false => format!("{}: {}: {words}", self.what, self.status),
         };
+        if self.is_unproven_absence() {
+            message.push_str(
+                " (this does not show that the object is missing: check the endpoint, any proxy \
+                 in front of it, the service's extensions and the user's roles)",
+            );
+        }
         let over_quota = || {
             let words = format!("{words} {}", self.text).to_lowercase();
             words.contains("quota") || words.contains("limit exceeded")
@@ -166,8 +192,10 @@ impl Answer {
             413 | 429 => Failure::nothing_done(FailureClass::Quota, message),
             403 | 409 if over_quota() => Failure::nothing_done(FailureClass::Quota, message),
             // Something in the way, or missing, that others may be about to make or delete.
-            404 | 409 | 423 | 425 => Failure::nothing_done(FailureClass::Transient, message),
-            408 | 500..=599 if reads => Failure::nothing_done(FailureClass::Transient, message),
+            404 | 409 | 410 | 423 | 425 => Failure::nothing_done(FailureClass::Transient, message),
+            300..=399 | 408 | 500..=599 if reads => {
+                Failure::nothing_done(FailureClass::Transient, message)
+            }
             // Also a gateway's answer: the service behind it may have carried it out, or be about to.
             408 | 500..=599 => Failure::no_verdict(FailureClass::Transient, message),
             200..=399 => Failure::no_verdict(FailureClass::Permanent, message),
@@ -254,27 +282,50 @@ impl Cloud {
 
     /// Asks, and gives the answer whatever its status.
     pub(crate) async fn exchange(&self, ask: Ask<'_>) -> Result<Answer, Failure> {
-        let what = ask.in_words();
-        let (builder, body) = self.request(&ask).await?;
-        let answer = self.session.rest_async(builder, body).await;
-        let answer = answer.map_err(|error| not_answered(&what, &ask.method, &error))?;
-        let text = String::from_utf8_lossy(answer.body()).into_owned();
-        let answer = Answer {
-            status: StatusCode::from_u16(answer.status().as_u16()).unwrap_or_default(),
-            body: serde_json::from_str(&text).unwrap_or_default(),
-            retry_after: retry_after(answer.headers()),
-            what,
-            text,
-        };
-        self.pace.heed(&answer);
+        let client = self.session.client();
+        let mut answer = self.send(&client, &ask).await?;
         if answer.status == StatusCode::UNAUTHORIZED {
-            self.refused.store(true, Ordering::Relaxed);
+            self.session.renew(&client).await?;
+            answer = self.send(&self.session.client(), &ask).await?;
+        }
+        self.pace.heed(&answer);
+        if answer.is_unproven_absence() || answer.status.is_redirection() {
+            self.session.suspect();
+        }
+        if answer.is_foreign_page(&ask.method) {
+            let message = format!(
+                "{}: the response is not the service's JSON; check any proxy in front of it",
+                answer.what
+            );
+            return Err(match ask.method {
+                Method::GET => Failure::nothing_done(FailureClass::Transient, message),
+                _ => Failure::no_verdict(FailureClass::Transient, message),
+            });
         }
         Ok(answer)
     }
 
+    async fn send(&self, client: &AsyncOpenStack, ask: &Ask<'_>) -> Result<Answer, Failure> {
+        let what = ask.in_words();
+        let (builder, body) = self.request(ask).await?;
+        let response = client.rest_async(builder, body).await;
+        let response = response.map_err(|error| not_answered(&what, &ask.method, &error))?;
+        let text = String::from_utf8_lossy(response.body()).into_owned();
+        let status = StatusCode::from_u16(response.status().as_u16()).unwrap_or_default();
+        let body = serde_json::from_str(&text).unwrap_or_default();
+        Ok(Answer {
+            is_absent: status == StatusCode::NOT_FOUND
+                && absence::is_proven(ask.service, &body, &ask.subject()),
+            status,
+            body,
+            retry_after: retry_after(response.headers()),
+            what,
+            text,
+        })
+    }
+
     async fn request(&self, ask: &Ask<'_>) -> Result<(http::request::Builder, Vec<u8>), Failure> {
-        let url = self.url(ask.service, &ask.path).await?;
+        let url = self.session.url(ask.service, &ask.path).await?;
         let mut request = http::Request::builder()
             .method(ask.method.clone())
             .uri(url)

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use anneal_provider::Failure;
+use anneal_provider::{Failure, FailureClass};
 use futures_util::StreamExt;
 use futures_util::stream;
 use serde_json::Value;
@@ -15,6 +15,7 @@ use tokio::sync::oneshot;
 
 use crate::cloud::{Cloud, Service};
 use crate::exchange::{Ask, in_query};
+use crate::filter;
 use crate::flow::REFERENCE;
 
 /// Stands for the id of an object in the path of its parts.
@@ -169,6 +170,38 @@ pub(crate) fn with_text_id(mut object: Value) -> Value {
     object
 }
 
+/// One response to a listing request, unfiltered.
+#[derive(Default)]
+struct Page {
+    objects: Vec<Value>,
+    /// The link to the next page.
+    next: Option<String>,
+    /// Keystone cut the listing at its `list_limit`, and has no way to return the rest.
+    is_truncated: bool,
+}
+
+/// The error for a successful response without the expected content. Treating such a response as
+/// empty would make existing objects look deleted.
+fn malformed(collection: &Collection, problem: &str) -> Failure {
+    let (service, path) = (collection.service, collection.path);
+    let message = format!("GET {service:?} /{path}: {problem}; check the endpoint and any proxy");
+    Failure::nothing_done(FailureClass::Transient, message)
+}
+
+/// Takes the objects out of a listing response.
+fn listed_objects(collection: &Collection, body: &mut Value) -> Result<Vec<Value>, Failure> {
+    match body.get_mut(collection.list_key).map(Value::take) {
+        Some(Value::Array(objects)) => Ok(objects),
+        _ => Err(malformed(collection, "the response is not a listing")),
+    }
+}
+
+/// The `marker` parameter of a link to another page.
+fn marker_of(link: &str) -> Option<String> {
+    let mut parameters = filter::parameters(link.split_once('?')?.1).into_iter();
+    parameters.find_map(|(name, value)| (name == "marker").then_some(value))
+}
+
 impl Cloud {
     /// An object as it is now; none if there is none.
     pub(crate) async fn look(self: &Arc<Self>, collection: &Collection, id: &str) -> Told {
@@ -190,10 +223,7 @@ impl Cloud {
         }
         told.await.unwrap_or_else(|_| {
             let message = "the look ended without an answer";
-            Err(Failure::nothing_done(
-                anneal_provider::FailureClass::Transient,
-                message,
-            ))
+            Err(Failure::nothing_done(FailureClass::Transient, message))
         })
     }
 
@@ -227,17 +257,19 @@ impl Cloud {
 
     async fn one(&self, collection: &Collection, id: &str) -> Told {
         let answer = self.exchange(collection.get(collection.of(id))).await?;
-        let body = answer.found()?;
-        Ok(body.map(|mut body| {
-            // Glance alone gives an object without an envelope.
-            let object = match collection.key {
-                "" => body,
-                key => body[key].take(),
-            };
-            match id.split_once(':') {
-                Some((whole, _)) if collection.is_of_parts() => part_of(whole, object),
-                _ => with_text_id(object),
-            }
+        let Some(mut body) = answer.found()? else {
+            return Ok(None);
+        };
+        // Glance alone returns an object without an envelope.
+        let object = match collection.key {
+            "" => body.get("id").is_some().then_some(body),
+            key => body.get_mut(key).map(Value::take),
+        };
+        let object = object.filter(Value::is_object);
+        let object = object.ok_or_else(|| malformed(collection, "the response has no object"))?;
+        Ok(Some(match id.split_once(':') {
+            Some((whole, _)) if collection.is_of_parts() => part_of(whole, object),
+            _ => with_text_id(object),
         }))
     }
 
@@ -263,19 +295,20 @@ impl Cloud {
                     .iter()
                     .map(|id| format!("id={}", in_query(id)))
                     .collect();
-                keep(self.page(collection, &query.join("&")).await?);
+                keep(self.fetch(collection, &query.join("&")).await?.objects);
             }
             return Ok(found);
         }
         if collection.service == Service::Identity {
-            keep(self.page(collection, "").await?);
+            keep(self.fetch(collection, "").await?.objects);
             return Ok(found);
         }
         let mut after = String::new();
         for _ in 0..=ids.len() / PAYS_A_PAGE {
             let page = self
-                .page(collection, &format!("limit={PAGE}{after}"))
-                .await?;
+                .fetch(collection, &format!("limit={PAGE}{after}"))
+                .await?
+                .objects;
             let last = page.last().and_then(|object| object["id"].as_str());
             after = format!("&marker={}", in_query(last.unwrap_or_default()));
             let is_last = page.is_empty();
@@ -347,55 +380,92 @@ impl Cloud {
     ) -> Result<Vec<Value>, Failure> {
         let answer = self.exchange(collection.get(collection.within(whole)));
         let parts = match answer.await?.found()? {
-            Some(mut body) => body[collection.list_key].take(),
-            None => Value::Null,
+            Some(mut body) => listed_objects(collection, &mut body)?,
+            None => Vec::new(),
         };
-        let parts = parts.as_array().cloned().unwrap_or_default();
         Ok(parts.into_iter().map(|part| part_of(whole, part)).collect())
     }
 
-    /// Objects of a collection, by a query.
+    /// The objects that match a query, verified on the client. Requests further pages only if the
+    /// service links to them, so a short listing costs one request.
     pub(crate) async fn page(
         &self,
         collection: &Collection,
         query: &str,
     ) -> Result<Vec<Value>, Failure> {
-        let path = format!("{}?{query}", collection.details);
-        let mut body = self.exchange(collection.get(path)).await?.done()?;
-        match body[collection.list_key].take() {
-            Value::Array(objects) => Ok(objects.into_iter().map(with_text_id).collect()),
-            _ => Ok(Vec::new()),
-        }
+        Ok(self.matching(collection, query, false).await?.objects)
     }
 
-    /// All objects of a collection that a query finds, over all pages. Services that don't know `marker` answer with the same
-    /// page again.
+    /// Like [`page`](Self::page), for callers that conclude from the result that an object does not
+    /// exist. Requests pages until one has nothing new, even if the service sends no links.
     pub(crate) async fn all(
         &self,
         collection: &Collection,
         query: &str,
     ) -> Result<Vec<Value>, Failure> {
-        if collection.service == Service::Identity {
-            // Keystone gives all, and refuses `limit` for some.
-            return self.page(collection, query).await;
+        let listing = match collection.service {
+            // Keystone has no pages, and refuses `limit` for some collections.
+            Service::Identity => self.matching(collection, query, false).await?,
+            _ => {
+                let query = format!("limit={PAGE}&{query}");
+                self.matching(collection, &query, true).await?
+            }
+        };
+        if listing.is_truncated {
+            return Err(Failure::cannot_tell(format!(
+                "Keystone truncated the list of {} at its `list_limit`, so the object may exist. \
+                 Look it up, then run `anneal resource resolve`",
+                collection.path
+            )));
         }
-        let mut all = Vec::new();
-        let mut known = BTreeSet::new();
+        Ok(listing.objects)
+    }
+
+    /// Joins the pages of a listing, and applies the query's filters.
+    async fn matching(
+        &self,
+        collection: &Collection,
+        query: &str,
+        until_empty: bool,
+    ) -> Result<Page, Failure> {
+        let mut listing = Page::default();
+        let (mut ids, mut markers) = (BTreeSet::new(), BTreeSet::new());
         let mut after = String::new();
         loop {
-            let mut page = self
-                .page(collection, &format!("limit={PAGE}&{query}{after}"))
-                .await?;
-            page.retain(|object| {
+            let mut page = self.fetch(collection, &format!("{query}{after}")).await?;
+            // A service that ignores `marker` returns the same page again.
+            page.objects.retain(|object| {
                 let id = object["id"].as_str();
-                id.is_some_and(|id| known.insert(id.to_owned()))
+                id.is_none_or(|id| ids.insert(id.to_owned()))
             });
-            // A service may give shorter pages than it was asked for: only one without anything new is the last.
-            let Some(last) = page.last().and_then(|object| object["id"].as_str()) else {
-                return Ok(all);
-            };
-            after = format!("&marker={}", in_query(last));
-            all.extend(page);
+            let last = page.objects.last().and_then(|object| object["id"].as_str());
+            let last = last.filter(|_| until_empty || page.next.is_some());
+            let marker = page.next.as_deref().and_then(marker_of);
+            let marker = marker.or_else(|| last.map(str::to_owned));
+            listing.objects.append(&mut page.objects);
+            listing.is_truncated |= page.is_truncated;
+            match marker.filter(|marker| markers.insert(marker.clone())) {
+                Some(marker) => after = format!("&marker={}", in_query(&marker)),
+                None if page.next.is_none() => break,
+                None => return Err(malformed(collection, "the next page cannot be fetched")),
+            }
         }
+        filter::retain_matching(collection.service, query, &mut listing.objects);
+        Ok(listing)
+    }
+
+    async fn fetch(&self, collection: &Collection, query: &str) -> Result<Page, Failure> {
+        let path = format!("{}?{query}", collection.details);
+        let mut body = self.exchange(collection.get(path)).await?.done()?;
+        let objects = listed_objects(collection, &mut body)?;
+        let links = body[format!("{}_links", collection.list_key)].as_array();
+        let link = links.and_then(|links| links.iter().find(|link| link["rel"] == "next"));
+        // Glance has the link at the top level.
+        let next = link.map_or(&body["next"], |link| &link["href"]);
+        Ok(Page {
+            objects: objects.into_iter().map(with_text_id).collect(),
+            next: next.as_str().map(str::to_owned),
+            is_truncated: body["truncated"] == true,
+        })
     }
 }

@@ -43,6 +43,11 @@ pub(crate) fn without(text: &str) -> &str {
     }
 }
 
+/// The instance named by the ownership tag at the end of a text.
+pub(crate) fn instance_in(text: &str) -> Option<&str> {
+    text.rsplit_once(SIGN)?.1.strip_suffix(']')
+}
+
 impl Mark {
     /// The field that it stands in.
     pub(crate) fn field(self) -> Option<&'static str> {
@@ -88,12 +93,9 @@ impl Mark {
     }
 
     /// The instance whose mark an object carries.
-    fn instance_on(self, object: &Value) -> Option<&str> {
+    pub(crate) fn instance_on(self, object: &Value) -> Option<&str> {
         match self {
-            Self::Description => {
-                let (_, marked) = object["description"].as_str()?.rsplit_once(SIGN)?;
-                marked.strip_suffix(']')
-            }
+            Self::Description => instance_in(object["description"].as_str()?),
             Self::Metadata => object["metadata"][KEY].as_str(),
             Self::Name | Self::Alike(_) | Self::None => None,
         }

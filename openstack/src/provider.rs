@@ -1,11 +1,13 @@
 //! The provider: which type a question is about, in which cloud, and with which properties.
 
 use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
 
 use anneal_provider::{
-    Applied, ApplyRequest, CallContext, Capabilities, Checked, Diagnostic, Failure, ImportRequest,
-    LookUpRequest, Made, Observed, OnChange, Plan, PlanRequest, PlannedAction, Prior, PropertyPath,
-    Provider, ReadRequest, SUSPENDED, TypeSchema, Values,
+    Applied, ApplyRequest, BootTime, CallContext, Capabilities, Checked, Diagnostic, Failure,
+    ImportRequest, LookUpRequest, Made, Observed, OnChange, Plan, PlanRequest, PlannedAction,
+    Prior, PropertyPath, Provider, ReadRequest, SUSPENDED, TypeSchema, Values,
 };
 use async_trait::async_trait;
 use serde_json::Value;
@@ -13,8 +15,9 @@ use std::time::Duration;
 
 use crate::cloud::Clouds;
 use crate::find;
-use crate::flow::Flow;
-use crate::object::{Call, Kept, ResourceType};
+use crate::location::DeclaredChange;
+use crate::object::{Kept, ResourceType};
+use crate::operation::Operation;
 use crate::schema::Types;
 use crate::tenant::Keystone;
 
@@ -84,15 +87,13 @@ impl OpenStackProvider {
         }
     }
 
-    async fn flow<'a>(
+    async fn begin<'a>(
         &'a self,
         ctx: &'a CallContext,
         type_name: &str,
-    ) -> Result<Flow<'a>, Failure> {
-        let (kind, schema) = self.kind(type_name)?;
-        let cloud = self.clouds.cloud(&ctx.config).await?;
-        let call = Call { cloud, ctx, schema };
-        Ok(Flow { call, kind })
+        prior: Prior<'a>,
+    ) -> Result<Operation<'a>, Failure> {
+        Operation::begin(&self.clouds, ctx, self.kind(type_name)?, prior).await
     }
 }
 
@@ -149,6 +150,17 @@ impl Provider for OpenStackProvider {
             return Ok(Plan::create());
         };
         let (kind, schema) = self.kind(request.type_name)?;
+        // Only Keystone can tell whether a changed configuration names another place.
+        if DeclaredChange::between(schema, prior.private, request.config).is_any() {
+            let ctx = planning_context(request.config);
+            let operation = self.begin(&ctx, request.type_name, prior).await?;
+            if let Some(because) = operation.declared_move().await? {
+                return Ok(Plan {
+                    action: PlannedAction::Replace { because },
+                    attributes: Values::new(),
+                });
+            }
+        }
         let properties = self
             .types
             .complete(request.type_name, &awake(request.properties));
@@ -190,7 +202,12 @@ impl Provider for OpenStackProvider {
         request: ApplyRequest<'_>,
     ) -> Result<Applied, Failure> {
         let type_name = request.type_name();
-        let flow = self.flow(ctx, type_name).await?;
+        let stored = match request {
+            ApplyRequest::Create { .. } => Prior::default(),
+            ApplyRequest::Update { prior, .. } | ApplyRequest::Delete { prior, .. } => prior,
+        };
+        let operation = self.begin(ctx, type_name, stored).await?;
+        let flow = operation.flow();
         let complete = |prior: Prior<'_>| {
             let properties = prior.properties;
             properties.map(|properties| self.types.complete(type_name, &awake(properties)))
@@ -198,12 +215,15 @@ impl Provider for OpenStackProvider {
         match request {
             ApplyRequest::Create { properties, .. } => {
                 let complete = self.types.complete(type_name, &awake(properties));
-                let created = flow.create(&complete).await?;
+                let created = operation.applied(flow.create(&complete).await)?;
                 flow.sleep(created, false, sleeps(properties)).await
             }
             ApplyRequest::Update {
                 prior, properties, ..
             } => {
+                if let Some(because) = operation.declared_move().await? {
+                    return Ok(Applied::NeedsReplace { because });
+                }
                 let before = complete(prior);
                 let slept = prior.properties.is_some_and(sleeps);
                 let prior = Prior {
@@ -211,10 +231,14 @@ impl Provider for OpenStackProvider {
                     ..prior
                 };
                 let properties_awake = self.types.complete(type_name, &awake(properties));
-                let updated = flow.update(prior, &properties_awake).await?;
+                let updated = operation.applied(flow.update(prior, &properties_awake).await)?;
                 flow.sleep(updated, slept, sleeps(properties)).await
             }
             ApplyRequest::Delete { prior, .. } => {
+                operation.require_same_location().await?;
+                if operation.is_foreign().await? {
+                    return Ok(Applied::Gone);
+                }
                 let before = complete(prior);
                 let prior = Prior {
                     properties: before.as_ref(),
@@ -226,7 +250,8 @@ impl Provider for OpenStackProvider {
     }
 
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
-        let flow = self.flow(ctx, request.type_name).await?;
+        let operation = self.begin(ctx, request.type_name, request.prior).await?;
+        operation.require_same_location().await?;
         let aimed = request.aim.and_then(|aim| aim.properties);
         let aimed =
             aimed.map(|properties| self.types.complete(request.type_name, &awake(properties)));
@@ -234,7 +259,8 @@ impl Provider for OpenStackProvider {
             properties: aimed.as_ref(),
             ..aim
         });
-        flow.read(request.prior, aim).await
+        let observed = operation.flow().read(request.prior, aim).await?;
+        Ok(operation.observed(observed))
     }
 
     async fn look_up(
@@ -242,7 +268,8 @@ impl Provider for OpenStackProvider {
         ctx: &CallContext,
         request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
-        let flow = self.flow(ctx, request.type_name).await?;
+        let operation = self.begin(ctx, request.type_name, Prior::default()).await?;
+        let flow = operation.flow();
         let properties = request
             .properties
             .map(|given| self.types.complete(request.type_name, given));
@@ -254,7 +281,8 @@ impl Provider for OpenStackProvider {
         ctx: &CallContext,
         request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
-        let flow = self.flow(ctx, request.type_name).await?;
+        let operation = self.begin(ctx, request.type_name, Prior::default()).await?;
+        let flow = operation.flow();
         let properties = request
             .properties
             .map(|given| self.types.complete(request.type_name, given));
@@ -262,8 +290,31 @@ impl Provider for OpenStackProvider {
     }
 
     async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
-        let flow = self.flow(ctx, request.type_name).await?;
-        flow.import(request.physical_id).await
+        let operation = self.begin(ctx, request.type_name, Prior::default()).await?;
+        let flow = operation.flow();
+        let made = flow.import(request.physical_id).await?;
+        Ok(operation.made(made))
+    }
+}
+
+/// A context for the reads of a plan, which has no instance, lease or deadline.
+fn planning_context(config: &Value) -> CallContext {
+    CallContext {
+        instance_id: String::new(),
+        idempotency_key: String::new(),
+        fencing_token: 0,
+        host_bound: false,
+        stack: Arc::default(),
+        resource: Arc::default(),
+        not_after: BootTime::NEVER,
+        lease: tokio::sync::watch::channel(BootTime::NEVER).1,
+        cancel: Default::default(),
+        host_dir: Arc::from(Path::new("")),
+        seals: Default::default(),
+        signal_url: Arc::default(),
+        config: Arc::new(config.clone()),
+        nested_id: None,
+        progress: None,
     }
 }
 

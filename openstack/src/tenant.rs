@@ -16,6 +16,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::sync::OnceCell;
 
 use crate::cloud::{self, Service, told_whole};
+use crate::login::Rejection;
 use crate::trust::by_password;
 
 /// What Keystone has said is believed for so long: a token that it revokes is good for no longer here.
@@ -34,6 +35,8 @@ pub struct Keystone {
     /// Sends what comes with a token of its own.
     session: OnceCell<AsyncOpenStack>,
     trustee_id: OnceCell<String>,
+    /// The last rejection of the trustee's password.
+    trustee_rejection: Mutex<Option<Rejection>>,
     holders: Kept<[u8; 32], Option<Holder>>,
     trusts: Kept<[u8; 32], String>,
 }
@@ -97,6 +100,7 @@ impl Keystone {
             trustee,
             session: OnceCell::new(),
             trustee_id: OnceCell::new(),
+            trustee_rejection: Mutex::default(),
             holders: Kept::default(),
             trusts: Kept::default(),
         })
@@ -221,13 +225,24 @@ impl Keystone {
 
     /// The id of the trustee: a login tells it.
     async fn find_trustee(&self) -> Result<String, String> {
+        let last_rejection = || self.trustee_rejection.lock().expect("no holder panics");
+        let previous = last_rejection().clone();
+        if let Some(rejection) = previous.as_ref().filter(|it| it.is_active(Instant::now())) {
+            return Err(rejection.message());
+        }
         let auth = serde_json::to_value(&self.trustee.auth).map_err(|error| error.to_string())?;
         let body = by_password(|field| auth[field].as_str().map(str::to_owned));
         let asked = self.ask(Method::POST, "auth/tokens", "", Some(&body));
         let (status, body) = asked.await?;
-        let id = body["token"]["user"]["id"].as_str();
-        id.map(str::to_owned)
-            .ok_or_else(|| format!("the user of --keystone: {}", refusal(status, &body)))
+        if let Some(id) = body["token"]["user"]["id"].as_str() {
+            return Ok(id.to_owned());
+        }
+        let reason = format!("the user of --keystone: {}", refusal(status, &body));
+        if status == StatusCode::UNAUTHORIZED {
+            let rejection = Rejection::after(previous.as_ref(), reason.clone(), Instant::now());
+            *last_rejection() = Some(rejection);
+        }
+        Err(reason)
     }
 
     /// Asks as whoever shows a token; empty: as nobody.

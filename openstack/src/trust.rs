@@ -31,11 +31,22 @@ inventory::submit! {
 pub(crate) fn by_trust(trustee: &CloudConfig, trust: &str) -> CloudConfig {
     // What registers the way to log in is only linked if something refers to it.
     std::hint::black_box(&LOGIN);
-    let mut config = trustee.clone();
+    let mut config = without_scope(trustee);
     config.auth_type = Some(WAY.to_owned());
     if let Some(auth) = &mut config.auth {
         auth.scope = Some(trust.to_owned());
-        // The trust says which project it is for.
+    }
+    config
+}
+
+/// The same user and secret, without a project, domain, system scope or trust.
+pub(crate) fn without_scope(config: &CloudConfig) -> CloudConfig {
+    let mut config = config.clone();
+    let uses_trust = config.auth_type.take_if(|name| name == WAY).is_some();
+    if let Some(auth) = &mut config.auth {
+        if uses_trust {
+            auth.scope = None;
+        }
         auth.project_id = None;
         auth.project_name = None;
         auth.project_domain_id = None;

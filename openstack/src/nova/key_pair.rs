@@ -1,23 +1,29 @@
 //! `OS::Nova::KeyPair`. Its name is its id, after that of its user if this is another one; its mark is a comment in the public key.
 //!
 //! Without a public key a pair is made here: Nova's newer versions make none, and a private key in an answer that is lost would be lost.
+//!
+//! Nova stores key pairs by user, and shows a pair only to its owner and to administrators. For any
+//! other member of the project, the pair counts as unchanged and cannot be deleted.
 
-use anneal_provider::{Failure, Kind, TypeSchema, Values};
+use anneal_provider::{Failure, FailureClass, Kind, Prior, TypeSchema, Values};
 use async_trait::async_trait;
+use http::StatusCode;
 use serde_json::{Value, json};
 use ssh_key::private::{Ed25519Keypair, PrivateKey};
 
-use crate::cloud::Service;
+use crate::cloud::{Cloud, Service};
 use crate::exchange::{Ask, in_query};
 use crate::find::Named;
 use crate::flow::REFERENCE;
 use crate::listing::Collection;
+use crate::location::Location;
 use crate::mark::{self, Mark};
 use crate::object::{Call, Kept, ResourceType};
+use crate::ownership::last_reported;
 use crate::row::{Field, Object, ids};
 
 const PAIR: Object = Object {
-    type_name: "OS::Nova::KeyPair",
+    type_name: KeyPair::TYPE_NAME,
     collection: Collection {
         service: Service::Compute,
         path: "os-keypairs",
@@ -37,8 +43,98 @@ const PAIR: Object = Object {
 const KINDS: &str = "2.2";
 const USERS: &str = "2.10";
 
-/// A key pair.
-pub(super) struct KeyPair;
+/// A key pair, with the stored facts that identify the pair across users.
+#[derive(Default)]
+pub(crate) struct KeyPair {
+    /// Id of the user who created the pair. `None` if the stored data does not say.
+    owner: Option<String>,
+    /// The pair as the last create, import or update reported it.
+    last_reported: Option<Value>,
+}
+
+/// The outcome of reading a key pair.
+enum Lookup {
+    Found(Value),
+    Absent,
+    /// The session's user cannot tell whether the pair exists.
+    Hidden,
+}
+
+impl KeyPair {
+    pub(crate) const TYPE_NAME: &'static str = "OS::Nova::KeyPair";
+
+    /// The key pair of an instance. A pair that is not stored yet belongs to the session's user.
+    pub(crate) fn of(cloud: &Cloud, prior: Prior<'_>) -> Self {
+        let last_reported = last_reported(prior).cloned();
+        let reported_user = || Some(last_reported.as_ref()?["user_id"].as_str()?.to_owned());
+        let owner = match Location::stored(prior.private) {
+            Some(location) => location.user.or_else(reported_user),
+            None => cloud.session.catalog.user.clone(),
+        };
+        Self {
+            owner,
+            last_reported,
+        }
+    }
+
+    /// The user to store with the pair.
+    pub(crate) fn owner(&self) -> Option<String> {
+        self.owner.clone()
+    }
+
+    /// Splits a physical id into the pair's user, if known, and its name.
+    fn address<'a>(&'a self, id: &'a str) -> (Option<&'a str>, &'a str) {
+        match id.split_once(OF) {
+            Some((user, name)) => (Some(user), name),
+            None => (self.owner.as_deref(), id),
+        }
+    }
+
+    async fn lookup(&self, call: &Call<'_>, id: &str) -> Result<Lookup, Failure> {
+        let (user, name) = self.address(id);
+        let ask = for_user(
+            call,
+            Ask::get(Service::Compute, PAIR.collection.of(name)),
+            user,
+        );
+        let is_own = user == call.cloud.session.catalog.user.as_deref();
+        let answer = call.cloud.exchange(ask).await?;
+        if !is_own && answer.status == StatusCode::FORBIDDEN {
+            return Ok(Lookup::Hidden);
+        }
+        // A Nova that ignores `user_id` searches the caller's pairs. Its error names that user.
+        let searched_owner = is_own || user.is_some_and(|user| answer.message().contains(user));
+        let Some(mut body) = answer.found()? else {
+            return Ok(match searched_owner {
+                true => Lookup::Absent,
+                false => Lookup::Hidden,
+            });
+        };
+        let pair = body["keypair"].take();
+        let public_key = pair["public_key"].as_str().ok_or_else(|| {
+            let message = format!("Nova's response for key pair {name} has no public key");
+            Failure::nothing_done(FailureClass::Transient, message)
+        })?;
+        let has_same_key = |reported: &Value| reported["public_key"] == public_key;
+        let is_owners = is_own
+            || user.is_some_and(|user| pair["user_id"] == user)
+            || self.last_reported.as_ref().is_some_and(has_same_key);
+        Ok(match is_owners {
+            true => Lookup::Found(pair),
+            false => Lookup::Hidden,
+        })
+    }
+
+    fn hidden(&self, id: &str) -> Failure {
+        let (user, name) = self.address(id);
+        let owner = user.map_or_else(|| "another user".to_owned(), |id| format!("user {id}"));
+        Failure::refused(format!(
+            "key pair {name} belongs to {owner}, and this engine's user cannot access it. Use \
+             the credentials of its owner or of an administrator, or set `deletion_policy: retain` \
+             to stop managing it"
+        ))
+    }
+}
 
 fn text<'a>(properties: &'a Values, name: &str) -> &'a str {
     properties
@@ -70,8 +166,12 @@ fn known(mut pair: Value, id: &str) -> Value {
     pair
 }
 
-/// A call about a pair of another user.
-fn of_user<'a>(ask: Ask<'a>, user: &str) -> Ask<'a> {
+/// Addresses a request to the pairs of `user`, unless that is the session's own user.
+fn for_user<'a>(call: &Call<'_>, ask: Ask<'a>, user: Option<&str>) -> Ask<'a> {
+    let caller = call.cloud.session.catalog.user.as_deref();
+    let Some(user) = user.filter(|user| Some(*user) != caller) else {
+        return ask;
+    };
     let path = format!("{}?user_id={}", ask.path, in_query(user));
     Ask { path, ..ask }.at(USERS)
 }
@@ -133,24 +233,24 @@ impl ResourceType for KeyPair {
     }
 
     async fn look(&self, call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
-        let found = match id.split_once(OF) {
-            None => call.cloud.look(&PAIR.collection, id).await?,
-            Some((user, name)) => {
-                let ask = Ask::get(Service::Compute, PAIR.collection.of(name));
-                let answer = call.cloud.exchange(of_user(ask, user)).await?;
-                answer.found()?.map(|mut body| body["keypair"].take())
-            }
+        let pair = match self.lookup(call, id).await? {
+            Lookup::Found(pair) => pair,
+            Lookup::Absent => return Ok(None),
+            // Key pairs are immutable, so the stored copy is accurate while the pair exists.
+            Lookup::Hidden => self.last_reported.clone().ok_or_else(|| self.hidden(id))?,
         };
-        Ok(found.map(|pair| known(pair, id)))
+        Ok(Some(known(pair, id)))
     }
 
     async fn delete(&self, call: &Call<'_>, id: &str, _kept: Option<&Kept>) -> Result<(), Failure> {
-        let (user, name) = id.split_once(OF).unwrap_or(("", id));
+        match self.lookup(call, id).await? {
+            Lookup::Found(_) => {}
+            Lookup::Absent => return Ok(()),
+            Lookup::Hidden => return Err(self.hidden(id)),
+        }
+        let (user, name) = self.address(id);
         let ask = Ask::delete(Service::Compute, PAIR.collection.of(name));
-        let ask = match user {
-            "" => ask,
-            user => of_user(ask, user),
-        };
+        let ask = for_user(call, ask, user);
         call.cloud.ask(call.ctx, ask).await?.found().map(drop)
     }
 

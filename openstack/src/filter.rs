@@ -1,0 +1,46 @@
+//! Applies a listing's filters on the client.
+//!
+//! Services and their backends may ignore a filter and return every object. Callers adopt and
+//! delete listed objects, so the server's filtering only saves bandwidth.
+
+use reqwest::Url;
+use serde_json::Value;
+
+use crate::cloud::Service;
+
+/// Query parameters that page or widen a listing, and do not select by a field.
+const NOT_FILTERS: [&str; 4] = ["limit", "marker", "is_public", "all_tenants"];
+
+/// The decoded parameters of a query string.
+pub(crate) fn parameters(query: &str) -> Vec<(String, String)> {
+    let mut url = Url::parse("query:").expect("a scheme alone is a URL");
+    url.set_query(Some(query));
+    url.query_pairs().into_owned().collect()
+}
+
+/// Removes the objects that do not match `query`.
+///
+/// Each filter must name a top-level field. A repeated filter matches any of its values.
+pub(crate) fn retain_matching(service: Service, query: &str, objects: &mut Vec<Value>) {
+    let mut filters = parameters(query);
+    // Nova takes a regular expression as `name`; callers compare the name or the ownership tag.
+    let is_pattern = |field: &str| service == Service::Compute && field == "name";
+    filters.retain(|(field, _)| !NOT_FILTERS.contains(&field.as_str()) && !is_pattern(field));
+    objects.retain(|object| {
+        filters.iter().all(|(field, _)| {
+            let mut alternatives = filters.iter().filter(|(other, _)| other == field);
+            alternatives.any(|(_, wanted)| matches(&object[field], wanted))
+        })
+    });
+}
+
+fn matches(value: &Value, wanted: &str) -> bool {
+    match value {
+        Value::String(text) => text == wanted,
+        Value::Bool(flag) => wanted.eq_ignore_ascii_case(&flag.to_string()),
+        Value::Number(number) => number.to_string() == wanted,
+        Value::Null => wanted.is_empty(),
+        Value::Array(items) => items.iter().any(|item| matches(item, wanted)),
+        Value::Object(_) => false,
+    }
+}

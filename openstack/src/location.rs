@@ -1,0 +1,310 @@
+//! Records where an object was created, and checks that a session is connected to that place.
+//!
+//! From any other project, region or cloud, an object looks deleted. Every operation on a stored
+//! object therefore starts with [`locate`].
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Mutex;
+
+use anneal_provider::{Failure, Made, Prior, TypeSchema, Values};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::absence::uuids;
+use crate::cloud::{Cloud, Clouds, Service};
+use crate::object::{Call, Kept, ResourceType};
+use crate::ownership::last_reported;
+
+/// Key of the [`Location`] in an instance's private data, next to the fields of [`Kept`].
+const KEY: &str = "location";
+
+/// Configuration keys that select a cloud, and with it possibly a project and a region.
+const CLOUD_KEYS: [&str; 3] = ["cloud", "profile", "auth_url"];
+/// Configuration keys that select a project.
+const PROJECT_KEYS: [&str; 4] = [
+    "project_id",
+    "project_name",
+    "project_domain_id",
+    "project_domain_name",
+];
+/// The configuration key that selects a region.
+const REGION_KEY: &str = "region_name";
+
+/// The place of an object, in Keystone's values.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Location {
+    project: Option<String>,
+    region: Option<String>,
+    /// Normalized URLs of the object's service. Empty in data that has only [`Kept::place`].
+    endpoints: BTreeSet<String>,
+    /// Whether the session had the `admin` role. `None` in data that has only [`Kept::place`].
+    admin: Option<bool>,
+    /// Id of the user who owns the object. Only key pairs belong to a user.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) user: Option<String>,
+}
+
+impl Location {
+    /// The place where `cloud` creates objects of `service`.
+    pub(crate) fn of_session(cloud: &Cloud, service: Service) -> Result<Self, Failure> {
+        let deployment = cloud.session.deployment(service)?;
+        Ok(Self {
+            project: cloud.project_id(),
+            region: deployment.region.clone(),
+            endpoints: deployment.endpoints.clone(),
+            admin: Some(cloud.session.catalog.is_admin),
+            user: None,
+        })
+    }
+
+    /// Reads the location from an instance's private data.
+    pub(crate) fn stored(private: &[u8]) -> Option<Self> {
+        let mut data: Values = serde_json::from_slice(private).ok()?;
+        match data.remove(KEY) {
+            Some(location) => serde_json::from_value(location).ok(),
+            None => Self::from_description(data.get("place")?.as_str()?),
+        }
+    }
+
+    /// Migrates a [`description`], whose region is `none` if the configuration did not name one.
+    fn from_description(place: &str) -> Option<Self> {
+        let (project, region) = place.strip_prefix("project ")?.split_once(", region ")?;
+        let known = |value: &str| (value != "none").then(|| value.to_owned());
+        Some(Self {
+            project: known(project),
+            region: known(region),
+            ..Self::default()
+        })
+    }
+
+    /// Adds the location to the private data of a result.
+    pub(crate) fn store(&self, made: &mut Made) {
+        if let Ok(mut data) = serde_json::from_slice::<Values>(&made.private) {
+            data.insert(KEY.to_owned(), json!(self));
+            made.private = Value::Object(data).to_string().into();
+        }
+    }
+}
+
+impl fmt::Display for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "project {}", self.project.as_deref().unwrap_or("none"))?;
+        if let Some(region) = &self.region {
+            write!(f, ", region {region}")?;
+        }
+        match self.endpoints.first() {
+            Some(endpoint) => write!(f, " ({endpoint})"),
+            None => Ok(()),
+        }
+    }
+}
+
+/// The value of [`Kept::place`]. Engines of the first release compare this exact string.
+pub(crate) fn description(project: Option<&str>, configured_region: Option<&str>) -> String {
+    format!(
+        "project {}, region {}",
+        project.unwrap_or("none"),
+        configured_region.unwrap_or("none")
+    )
+}
+
+/// A stack's provider configuration without its user and secrets.
+pub(crate) fn declared(config: &Value) -> Values {
+    let mut config = config.as_object().cloned().unwrap_or_default();
+    if let Some(Value::Object(auth)) = config.remove("auth") {
+        let is_place = |key: &str| key == "auth_url" || PROJECT_KEYS.contains(&key);
+        config.extend(auth.into_iter().filter(|(key, _)| is_place(key)));
+    }
+    config.retain(|_, value| !value.is_object());
+    config
+}
+
+/// The parts of a location that a stack's configuration has changed since the last operation.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct DeclaredChange {
+    project: bool,
+    region: bool,
+}
+
+impl DeclaredChange {
+    pub(crate) fn between(schema: &TypeSchema, private: &[u8], config: &Value) -> Self {
+        let Some(kept) = Kept::of(private) else {
+            return Self::default();
+        };
+        let changed = kept.asked.changed(schema, &declared(config));
+        let any_of = |keys: &[&str]| {
+            let mut changed = changed.iter().filter_map(|path| path.top());
+            changed.any(|key| keys.contains(&key))
+        };
+        Self {
+            project: any_of(&CLOUD_KEYS) || any_of(&PROJECT_KEYS),
+            region: any_of(&CLOUD_KEYS) || any_of(&[REGION_KEY]),
+        }
+    }
+
+    /// Whether the change could move an object.
+    pub(crate) fn is_any(self) -> bool {
+        self.project || self.region
+    }
+}
+
+/// A stored object that is not in the place that the session is connected to.
+#[derive(Debug)]
+pub(crate) struct Mismatch {
+    /// The stack's configuration asks for the new place. Otherwise the engine's credentials are
+    /// wrong, and replacing the object would lose its data.
+    pub(crate) is_declared: bool,
+    /// The error for every operation except a declared replacement.
+    pub(crate) failure: Failure,
+}
+
+/// Former endpoints of a session's services, each proven by an object that was found again.
+#[derive(Default)]
+pub(crate) struct FormerEndpoints(Mutex<BTreeSet<(Service, String)>>);
+
+impl FormerEndpoints {
+    fn contains_any(&self, service: Service, endpoints: &BTreeSet<String>) -> bool {
+        let known = self.0.lock().expect("no holder panics");
+        let mut endpoints = endpoints.iter();
+        endpoints.any(|endpoint| known.contains(&(service, endpoint.clone())))
+    }
+
+    fn add(&self, service: Service, endpoints: &BTreeSet<String>) {
+        let mut known = self.0.lock().expect("no holder panics");
+        known.extend(endpoints.iter().map(|it| (service, it.clone())));
+    }
+}
+
+/// Checks that the object of `prior` belongs to the place of `call`'s session.
+///
+/// Stored and current values usually decide. If they are inconclusive, because a region was
+/// renamed or an endpoint has a new URL, finding the object is proof; not finding it is a mismatch.
+pub(crate) async fn locate(
+    clouds: &Clouds,
+    call: &Call<'_>,
+    kind: &dyn ResourceType,
+    prior: Prior<'_>,
+) -> Result<Option<Mismatch>, Failure> {
+    let Some(mut stored) = Location::stored(prior.private) else {
+        return Ok(None);
+    };
+    let service = kind.object().collection.service;
+    let current = Location::of_session(&call.cloud, service)?;
+    let regions = &call.cloud.session.deployment(service)?.regions;
+    let change = DeclaredChange::between(call.schema, prior.private, &call.ctx.config);
+    let id = prior.physical_id.unwrap_or_default();
+    let mismatch = |stored: &Location, is_declared| {
+        let failure = Failure::refused(format!(
+            "{} {id} was created in {stored}, but this engine's credentials are for {current}. \
+             The object was left untouched. Use credentials for its project and region, or set \
+             `deletion_policy: retain` to stop managing it",
+            call.schema.name
+        ));
+        Ok(Some(Mismatch {
+            is_declared,
+            failure,
+        }))
+    };
+    // Keystone's objects belong to no project and to no region.
+    let is_global = service == Service::Identity;
+    let is_same_project = stored.project == current.project;
+    if !is_global {
+        if !is_same_project {
+            return mismatch(&stored, change.project);
+        }
+        if stored.region.is_none() && stored.endpoints.is_empty() {
+            match search_regions(clouds, call, kind, id, regions).await? {
+                Some(region) => stored.region = Some(region),
+                None => return Ok(None),
+            }
+        }
+        let is_listed = |region: &String| regions.contains(region);
+        if stored.region != current.region && stored.region.as_ref().is_some_and(is_listed) {
+            return mismatch(&stored, change.region);
+        }
+    }
+    let former = &call.cloud.former_endpoints;
+    let is_same_deployment = if stored.endpoints.is_empty() {
+        is_same_project && (is_global || stored.region == current.region)
+    } else {
+        !stored.endpoints.is_disjoint(&current.endpoints)
+            || former.contains_any(service, &stored.endpoints)
+    };
+    if is_same_deployment {
+        return Ok(None);
+    }
+    if id.is_empty() || kind.look(call, id).await?.is_none() {
+        return mismatch(&stored, change.region);
+    }
+    // Names and project ids can exist in several clouds; a UUID cannot.
+    if uuids(id).next().is_some() {
+        former.add(service, &stored.endpoints);
+    }
+    Ok(None)
+}
+
+/// Fails if the object is missing from this session's view, but only administrators can see it.
+///
+/// Services report another project's objects, private flavors and private volume types as missing
+/// to an ordinary member, in the same way as deleted objects.
+pub(crate) async fn require_visible(
+    call: &Call<'_>,
+    kind: &dyn ResourceType,
+    prior: Prior<'_>,
+) -> Result<(), Failure> {
+    let catalog = &call.cloud.session.catalog;
+    let (Some(id), Some(object)) = (prior.physical_id, last_reported(prior)) else {
+        return Ok(());
+    };
+    let is_other = |project: &str| Some(project) != catalog.project.as_deref();
+    let is_restricted = object["project_id"].as_str().is_some_and(is_other)
+        || object["is_public"] == false
+        || object["os-flavor-access:is_public"] == false;
+    let was_admin = || Location::stored(prior.private).is_some_and(|it| it.admin != Some(false));
+    if catalog.is_admin || !is_restricted || !was_admin() || kind.look(call, id).await?.is_some() {
+        return Ok(());
+    }
+    Err(Failure::refused(format!(
+        "{} {id} is private or belongs to another project, so this engine's user cannot tell \
+         whether it exists. Use an administrator's credentials, or set `deletion_policy: retain` \
+         to stop managing it",
+        call.schema.name
+    )))
+}
+
+/// Finds the region of an object that was stored without one. `None` if the catalog has at most
+/// one region, or if no region has the object.
+async fn search_regions(
+    clouds: &Clouds,
+    call: &Call<'_>,
+    kind: &dyn ResourceType,
+    id: &str,
+    regions: &[String],
+) -> Result<Option<String>, Failure> {
+    if regions.len() <= 1 || id.is_empty() {
+        return Ok(None);
+    }
+    // A UUID exists in one region only, so the session's region is tried first. A name can exist
+    // in several, and the default region is where the object was most likely created.
+    let service = kind.object().collection.service;
+    let current = call.cloud.session.deployment(service)?.region.as_ref();
+    let mut regions: Vec<&String> = regions.iter().collect();
+    if uuids(id).next().is_some() {
+        regions.sort_by_key(|region| Some(*region) != current);
+    }
+    for region in regions {
+        let mut config = call.ctx.config.as_object().cloned().unwrap_or_default();
+        config.insert(REGION_KEY.to_owned(), region.as_str().into());
+        let call = Call {
+            cloud: clouds.cloud(&config.into()).await?,
+            ctx: call.ctx,
+            schema: call.schema,
+        };
+        if kind.look(&call, id).await?.is_some() {
+            return Ok(Some(region.clone()));
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,254 @@
+//! Logs in to Keystone, and remembers rejected credentials.
+//!
+//! Keystone and the directories behind it lock an account after a few failed logins. Every
+//! resource needs a session, so a rotated password would lock the account within a second.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use anneal_provider::{Failure, FailureClass};
+use openstack_sdk::config::CloudConfig;
+use openstack_sdk::{AsyncOpenStack, OpenStackError};
+use openstack_sdk_auth_core::AuthError;
+use serde_json::json;
+use sha2::{Digest as _, Sha256};
+
+use crate::cloud::told_whole;
+use crate::trust::without_scope;
+
+/// Timeout of one HTTP request. A busy service can take much longer than an interactive client
+/// would wait.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
+/// Idle connections kept open to one service.
+const IDLE_CONNECTIONS: usize = 32;
+
+/// Pause after the first rejection. Short, because the user or role may be about to be created.
+const FIRST_PAUSE: Duration = Duration::from_secs(60);
+/// Factor by which the pause grows with each further rejection.
+const PAUSE_GROWTH: u32 = 4;
+/// Longest pause, so that an account that was unlocked is used again without a restart.
+const LONGEST_PAUSE: Duration = Duration::from_secs(60 * 60);
+/// How long after a successful login an account's logins may run concurrently.
+const VERIFIED_FOR: Duration = Duration::from_secs(60);
+/// Number of accounts above which those without a rejection are dropped, to bound memory.
+const MAX_ACCOUNTS: usize = 4096;
+
+/// Digest of a set of credentials, including their secrets.
+type CredentialsKey = [u8; 32];
+
+/// A rejected login, and the pause before the same credentials are sent again.
+#[derive(Clone, Debug)]
+pub(crate) struct Rejection {
+    reason: String,
+    at: Instant,
+    pause: Duration,
+}
+
+impl Rejection {
+    /// Records a rejection. `previous` is the last rejection of the same credentials.
+    pub(crate) fn after(previous: Option<&Self>, reason: String, now: Instant) -> Self {
+        let pause = previous.map_or(FIRST_PAUSE, |previous| previous.pause * PAUSE_GROWTH);
+        Self {
+            reason,
+            at: now,
+            pause: pause.min(LONGEST_PAUSE),
+        }
+    }
+
+    /// Whether the pause is still running.
+    pub(crate) fn is_active(&self, now: Instant) -> bool {
+        now < self.at + self.pause
+    }
+
+    /// The error message for callers during the pause.
+    pub(crate) fn message(&self) -> String {
+        format!(
+            "{}. To avoid locking the account, these credentials are not sent again for {}. \
+             Correct them; changed credentials are tried at once",
+            self.reason.trim_end_matches('.'),
+            humantime::format_duration(self.pause)
+        )
+    }
+}
+
+/// One user with one secret, across all projects and trusts.
+#[derive(Default)]
+struct Account {
+    /// Serializes logins until one has succeeded, so that a wrong password is sent only once.
+    turn: tokio::sync::Mutex<()>,
+    history: Mutex<History>,
+}
+
+#[derive(Default)]
+struct History {
+    verified_at: Option<Instant>,
+    /// By scoped credentials. The entry for the unscoped credentials blocks the whole account.
+    rejections: HashMap<CredentialsKey, Rejection>,
+}
+
+impl History {
+    fn active(&self, key: &CredentialsKey) -> Option<&Rejection> {
+        let rejection = self.rejections.get(key);
+        rejection.filter(|rejection| rejection.is_active(Instant::now()))
+    }
+
+    fn active_count(&self) -> usize {
+        let keys = self.rejections.keys();
+        keys.filter_map(|key| self.active(key)).count()
+    }
+
+    fn is_verified(&self) -> bool {
+        self.verified_at
+            .is_some_and(|at| at.elapsed() < VERIFIED_FOR)
+    }
+}
+
+impl Account {
+    fn history(&self) -> MutexGuard<'_, History> {
+        self.history.lock().expect("no holder panics")
+    }
+
+    /// Sends one login and records its outcome. A rejection is a permanent failure.
+    async fn attempt(&self, config: &CloudConfig) -> Result<AsyncOpenStack, Failure> {
+        let result = connect(config).await;
+        let (key, now) = (credentials_key(config), Instant::now());
+        let cloud = config.name.as_deref().unwrap_or("the cloud");
+        let mut history = self.history();
+        match result {
+            Ok(client) => {
+                history.verified_at = Some(now);
+                history.rejections.remove(&key);
+                Ok(client)
+            }
+            Err(error) if is_rejection(&error) => {
+                let reason = format!("login to {cloud} was rejected: {}", reason(&error));
+                let rejection = Rejection::after(history.rejections.get(&key), reason, now);
+                let failure = Failure::refused(rejection.message());
+                history.verified_at = None;
+                history.rejections.insert(key, rejection);
+                Err(failure)
+            }
+            Err(error) => Err(Failure::nothing_done(
+                FailureClass::Transient,
+                format!("cannot log in to {cloud}: {}", reason(&error)),
+            )),
+        }
+    }
+}
+
+/// The login history of an engine.
+#[derive(Default)]
+pub(crate) struct Logins(Mutex<HashMap<CredentialsKey, Arc<Account>>>);
+
+impl Logins {
+    /// Logs in, unless the same credentials were rejected recently.
+    pub(crate) async fn log_in(&self, config: &CloudConfig) -> Result<AsyncOpenStack, Failure> {
+        let unscoped = without_scope(config);
+        let (account_key, scope_key) = (credentials_key(&unscoped), credentials_key(config));
+        let account = self.account(account_key);
+        let turn = account.turn.lock().await;
+        let _turn = {
+            let history = account.history();
+            let rejection = history.active(&account_key);
+            if let Some(rejection) = rejection.or_else(|| history.active(&scope_key)) {
+                return Err(Failure::refused(rejection.message()));
+            }
+            (!history.is_verified()).then_some(turn)
+        };
+        let result = account.attempt(config).await;
+        // Keystone returns the same 401 for a wrong password and for a project without access.
+        // Once two scopes are rejected, an unscoped login shows whether all others would be too.
+        let is_rejected = |failure: &Failure| failure.class == FailureClass::Permanent;
+        let needs_probe = result.as_ref().is_err_and(is_rejected) && {
+            let history = account.history();
+            history.active_count() > 1 && history.active(&account_key).is_none()
+        };
+        if needs_probe && let Err(failure) = account.attempt(&unscoped).await {
+            tracing::debug!(%failure, "the unscoped login failed too");
+        }
+        result
+    }
+
+    fn account(&self, key: CredentialsKey) -> Arc<Account> {
+        let mut accounts = self.0.lock().expect("no holder panics");
+        if accounts.len() >= MAX_ACCOUNTS {
+            accounts.retain(|_, account| {
+                Arc::strong_count(account) > 1 || account.history().active_count() > 0
+            });
+        }
+        Arc::clone(accounts.entry(key).or_default())
+    }
+}
+
+fn credentials_key(config: &CloudConfig) -> CredentialsKey {
+    Sha256::digest(json!(config.auth).to_string()).into()
+}
+
+async fn connect(config: &CloudConfig) -> Result<AsyncOpenStack, OpenStackError> {
+    // The SDK finds its auth plugins among the linked crates. This reference keeps one linked.
+    std::hint::black_box(&openstack_sdk_auth_applicationcredential::ANCHOR);
+    AsyncOpenStack::builder(&with_identity_endpoint(config))
+        // Tokens stay in memory: a cache file would expose them to anyone who can read it.
+        .disable_auth_cache(true)
+        // The SDK's own renewal would bypass the login history and drop discovered endpoints.
+        .max_auth_retries(0)
+        .http_timeout(REQUEST_TIMEOUT)
+        .http_pool_max_idle_per_host(IDLE_CONNECTIONS)
+        .connect()
+        .await
+}
+
+/// Pins Keystone's endpoint if the interface is not `public`. The SDK files `auth_url` under that
+/// interface, so for any other it skips discovery and sends the login to the wrong path.
+fn with_identity_endpoint(config: &CloudConfig) -> CloudConfig {
+    let mut config = config.clone();
+    let auth_url = config.auth.as_ref().and_then(|it| it.auth_url.as_deref());
+    if let Some(url) = auth_url
+        && config.interface.as_deref().is_some_and(|it| it != "public")
+    {
+        let url = format!("{}/v3/", url.trim_end_matches('/').trim_end_matches("/v3"));
+        let key = "identity_endpoint_override".to_owned();
+        config.options.entry(key).or_insert(url.into());
+    }
+    config
+}
+
+fn is_rejection(error: &OpenStackError) -> bool {
+    let OpenStackError::AuthError { source } = error else {
+        return false;
+    };
+    match source {
+        AuthError::Identity(error) => error.code == 401,
+        AuthError::UnknownAuth { code, .. } => *code == 401,
+        AuthError::AuthReceipt(_) => true,
+        _ => false,
+    }
+}
+
+fn reason(error: &OpenStackError) -> String {
+    match error {
+        OpenStackError::AuthError {
+            source: AuthError::Identity(error),
+        } => format!("{}: {}", error.code, error.message),
+        error => told_whole(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pause_ends_and_grows_up_to_its_limit() {
+        let now = Instant::now();
+        let mut previous = None;
+        for minutes in [1, 4, 16, 60, 60] {
+            let rejection = Rejection::after(previous.as_ref(), String::new(), now);
+            let end = now + Duration::from_secs(minutes * 60);
+            assert!(rejection.is_active(end - Duration::from_secs(1)));
+            assert!(!rejection.is_active(end));
+            previous = Some(rejection);
+        }
+    }
+}

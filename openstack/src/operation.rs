@@ -1,0 +1,133 @@
+//! Runs the steps of `flow.rs` behind the checks that every resource type needs.
+//!
+//! An operation verifies an object's location before it reads, updates or deletes the object,
+//! verifies ownership before it deletes, and stores the location in each result.
+
+use std::sync::Arc;
+
+use anneal_provider::{
+    Applied, CallContext, Failure, Made, Observed, Prior, PropertyPath, TypeSchema, Verdict,
+};
+
+use crate::cloud::Clouds;
+use crate::flow::Flow;
+use crate::location::{self, Location, Mismatch};
+use crate::nova::KeyPair;
+use crate::object::{Call, ResourceType};
+use crate::ownership;
+
+/// One provider call on one instance.
+pub(crate) struct Operation<'a> {
+    clouds: &'a Clouds,
+    call: Call<'a>,
+    kind: &'a dyn ResourceType,
+    /// Replaces `kind` for a key pair, which is addressed through the user who owns it.
+    key_pair: Option<KeyPair>,
+    prior: Prior<'a>,
+    location: Location,
+}
+
+impl<'a> Operation<'a> {
+    /// Connects to the cloud. `prior` is empty if the instance has no object yet.
+    pub(crate) async fn begin(
+        clouds: &'a Clouds,
+        ctx: &'a CallContext,
+        (kind, schema): (&'a dyn ResourceType, &'a TypeSchema),
+        prior: Prior<'a>,
+    ) -> Result<Self, Failure> {
+        let cloud = clouds.cloud(&ctx.config).await?;
+        let mut location = Location::of_session(&cloud, kind.object().collection.service)?;
+        let key_pair = (schema.name == KeyPair::TYPE_NAME).then(|| KeyPair::of(&cloud, prior));
+        location.user = key_pair.as_ref().and_then(KeyPair::owner);
+        Ok(Self {
+            clouds,
+            call: Call { cloud, ctx, schema },
+            kind,
+            key_pair,
+            prior,
+            location,
+        })
+    }
+
+    fn kind(&self) -> &dyn ResourceType {
+        match &self.key_pair {
+            Some(key_pair) => key_pair,
+            None => self.kind,
+        }
+    }
+
+    /// The type-specific steps.
+    pub(crate) fn flow(&self) -> Flow<'_> {
+        let call = Call {
+            cloud: Arc::clone(&self.call.cloud),
+            ctx: self.call.ctx,
+            schema: self.call.schema,
+        };
+        let kind = self.kind();
+        Flow { call, kind }
+    }
+
+    async fn mismatch(&self) -> Result<Option<Mismatch>, Failure> {
+        let mismatch = location::locate(self.clouds, &self.call, self.kind(), self.prior).await?;
+        if mismatch.is_none() {
+            location::require_visible(&self.call, self.kind(), self.prior).await?;
+        }
+        Ok(mismatch)
+    }
+
+    /// Fails unless the session is connected to the object's location.
+    pub(crate) async fn require_same_location(&self) -> Result<(), Failure> {
+        match self.mismatch().await? {
+            Some(mismatch) => Err(mismatch.failure),
+            None => Ok(()),
+        }
+    }
+
+    /// The cause of a replacement, if the stack's configuration moves the object to another
+    /// location. Fails if the location differs for any other reason.
+    pub(crate) async fn declared_move(&self) -> Result<Option<Vec<PropertyPath>>, Failure> {
+        match self.mismatch().await? {
+            None => Ok(None),
+            Some(it) if it.is_declared => Ok(Some(vec![PropertyPath::property("provider")])),
+            Some(mismatch) => Err(mismatch.failure),
+        }
+    }
+
+    /// Whether the object now belongs to someone else. Reports the reason as a remark.
+    pub(crate) async fn is_foreign(&self) -> Result<bool, Failure> {
+        let objection = ownership::objection(&self.call, self.kind(), self.prior).await?;
+        if let Some(reason) = &objection {
+            let id = self.prior.physical_id.unwrap_or_default();
+            let remark = format!("{id} was not deleted and is no longer managed: {reason}");
+            self.call.ctx.remark(&remark);
+        }
+        Ok(objection.is_some())
+    }
+
+    /// Stores the location in the result of an import.
+    pub(crate) fn made(&self, mut made: Made) -> Made {
+        self.location.store(&mut made);
+        made
+    }
+
+    /// Stores the location in the result of a create or update, including a tainted object.
+    pub(crate) fn applied(&self, mut result: Result<Applied, Failure>) -> Result<Applied, Failure> {
+        match &mut result {
+            Ok(Applied::Done(made)) => self.location.store(made),
+            Err(Failure {
+                verdict: Verdict::LeftBehind(made),
+                ..
+            }) => self.location.store(made),
+            _ => {}
+        }
+        result
+    }
+
+    /// Stores the location in the result of a read.
+    pub(crate) fn observed(&self, mut observed: Observed) -> Observed {
+        if let Observed::Present(found) = &mut observed {
+            self.location.store(&mut found.made);
+        }
+        observed
+    }
+}

@@ -1,0 +1,67 @@
+//! Checks that the object behind a stored id still belongs to its instance before it is deleted.
+//!
+//! An id is not proof. Another stack may have imported the object, and ids that users choose (key
+//! pair names, flavor ids, region ids) can be reused for an unrelated object.
+
+use anneal_provider::{Failure, Prior};
+use serde_json::Value;
+
+use crate::cloud::Service;
+use crate::find::is_uuid;
+use crate::mark::{self, KEY};
+use crate::object::{Call, ResourceType};
+use crate::row::Object;
+
+/// Immutable fields that tell apart successive objects with the same id, by resource type.
+const DISTINGUISHING_FIELDS: [(&str, &str); 2] = [
+    ("OS::Nova::KeyPair", "public_key"),
+    ("OS::Cinder::EncryptedVolumeType", "encryption_id"),
+];
+
+/// The object as the instance's last create, import or update reported it.
+pub(crate) fn last_reported(prior: Prior<'_>) -> Option<&Value> {
+    prior.attributes?.get("show").filter(|it| it.is_object())
+}
+
+/// Returns the reason why the object of `prior` must not be deleted, if there is one.
+pub(crate) async fn objection(
+    call: &Call<'_>,
+    kind: &dyn ResourceType,
+    prior: Prior<'_>,
+) -> Result<Option<String>, Failure> {
+    let row = kind.object();
+    let mut fields = DISTINGUISHING_FIELDS.into_iter();
+    let field = fields.find_map(|(name, field)| (name == row.type_name).then_some(field));
+    let has_tag = row.mark.field().is_some() || row.collection.service == Service::Image;
+    let Some(id) = prior.physical_id.filter(|_| has_tag || field.is_some()) else {
+        return Ok(None);
+    };
+    let Some(object) = kind.look(call, id).await? else {
+        return Ok(None);
+    };
+    let reported = last_reported(prior).unwrap_or(&Value::Null);
+    if let Some(field) = field
+        && let (Some(was), Some(is)) = (reported[field].as_str(), object[field].as_str())
+    {
+        let reason = || format!("its `{field}` differs, so it is another object with the same id");
+        return Ok((was.trim() != is.trim()).then(reason));
+    }
+    // An imported object that cannot be modified keeps the tag that it had.
+    let reported_owner = owner(row, reported);
+    Ok(match owner(row, &object) {
+        Some(owner) if owner == call.ctx.instance_id || Some(owner) == reported_owner => None,
+        Some(owner) => Some(format!("it is tagged as belonging to instance {owner}")),
+        // Users edit descriptions and metadata, and a generated id is never reused.
+        None if reported_owner.is_none() || id.split(':').all(is_uuid) => None,
+        None => Some("it has no ownership tag, so it may be another object with that id".into()),
+    })
+}
+
+/// The instance that an object's ownership tag names.
+fn owner<'a>(row: &Object, object: &'a Value) -> Option<&'a str> {
+    match (row.collection.service, object["public_key"].as_str()) {
+        (Service::Image, _) => object[KEY].as_str(),
+        (Service::Compute, Some(public_key)) => mark::instance_in(public_key.trim_end()),
+        _ => row.mark.instance_on(object),
+    }
+}

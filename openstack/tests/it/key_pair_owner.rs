@@ -1,0 +1,57 @@
+//! A key pair belongs to the user who created it, whoever runs the next operation.
+
+use anneal_openstack_stand_in::Fault;
+use serde_json::json;
+
+use crate::engine::{Engine, KEY_PAIR, PUBLIC_KEY};
+use crate::support::{Cloud, done};
+
+#[tokio::test]
+async fn colleague_neither_regenerates_nor_deletes_a_key_pair() {
+    let cloud = Cloud::start().await;
+    let Some((owner, fake)) = Engine::on(&cloud) else {
+        return;
+    };
+    fake.add_colleague("bob");
+    let bob = owner.as_user("bob", "demo");
+    let properties = json!({ "name": "key", "save_private_key": true });
+    let pair = owner.create("pair", KEY_PAIR, properties).await;
+    let assert_untouched = async || {
+        for mut stored in [pair.clone(), pair.clone().in_first_release_format()] {
+            assert_eq!(bob.exists(&stored).await, Ok(true));
+            stored.made = done(bob.update(&stored).await.expect("an update"));
+            assert_eq!(stored.made.attributes, pair.made.attributes);
+            assert_eq!(stored.made.physical_id, "key");
+            let failure = bob.delete(&stored).await.expect_err("not Bob's pair");
+            assert!(failure.message.contains("belongs to user"), "{failure}");
+        }
+    };
+    // The fake ignores `user_id` from a member, and searches Bob's own pairs.
+    assert_untouched().await;
+    let properties = json!({ "name": "key", "public_key": PUBLIC_KEY });
+    let bobs_own = bob.create("own", KEY_PAIR, properties).await;
+    assert_untouched().await;
+    // Nova's default policy refuses the request.
+    fake.fault(Fault::on("compute", "*", "/os-keypairs/").refused(403));
+    assert_untouched().await;
+    fake.forget_faults();
+    assert_eq!(bob.exists(&bobs_own).await, Ok(true));
+    assert_eq!(owner.exists(&pair).await, Ok(true));
+}
+
+#[tokio::test]
+async fn administrator_reads_and_deletes_the_owners_key_pair() {
+    let cloud = Cloud::start().await;
+    let Some((owner, fake)) = Engine::on(&cloud) else {
+        return;
+    };
+    let admin = owner.as_user("admin", "demo");
+    let pair = owner
+        .create("pair", KEY_PAIR, json!({ "name": "key" }))
+        .await;
+    assert_eq!(admin.exists(&pair).await, Ok(true));
+    admin.delete(&pair).await.expect("a delete");
+    assert_eq!(fake.inventory()["keypairs"], json!([]));
+    assert_eq!(admin.exists(&pair).await, Ok(false));
+    assert_eq!(owner.exists(&pair).await, Ok(false));
+}

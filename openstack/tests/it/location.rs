@@ -1,0 +1,197 @@
+//! Every spelling of an object's place is the same place, and no other place can change the object.
+
+use anneal_provider::{Applied, PlannedAction, Recorded};
+use serde_json::{Value, json};
+
+use crate::engine::{Engine, NET, Resource, VOLUME};
+use crate::support::{Cloud, done};
+
+fn set_region(config: &mut Value, region: impl Into<Value>) {
+    config["region_name"] = region.into();
+}
+
+async fn assert_stays(engine: &Engine<'_>, resource: &Resource) -> Resource {
+    let config = &engine.config;
+    let plan = engine.plan(resource).await;
+    assert_eq!(plan, Ok(PlannedAction::Nothing), "{config}");
+    assert_eq!(engine.exists(resource).await, Ok(true), "{config}");
+    let made = done(engine.update(resource).await.expect("an update"));
+    assert_eq!(made.physical_id, resource.made.physical_id);
+    Resource {
+        made,
+        ..resource.clone()
+    }
+}
+
+async fn assert_moves(engine: &Engine<'_>, resource: &Resource) {
+    let plan = engine.plan(resource).await;
+    assert!(
+        matches!(plan, Ok(PlannedAction::Replace { .. })),
+        "{plan:?}"
+    );
+    let update = engine.update(resource).await;
+    assert!(
+        matches!(update, Ok(Applied::NeedsReplace { .. })),
+        "{update:?}"
+    );
+    assert!(engine.exists(resource).await.is_err());
+    assert!(engine.delete(resource).await.is_err());
+}
+
+#[tokio::test]
+async fn respelled_configuration_changes_nothing() {
+    let cloud = Cloud::start().await;
+    let Some((named, fake)) = Engine::on(&cloud) else {
+        return;
+    };
+    let projects = fake.inventory()["projects"].take();
+    let mut projects = projects.as_array().expect("a list").iter();
+    let project = projects.find(|it| it["name"] == "demo").expect("demo");
+    let url = fake.auth_url();
+    let unnamed = named.with(|config| set_region(config, Value::Null));
+    let spellings = [
+        named.with(|_| {}),
+        unnamed.with(|_| {}),
+        named.with(|config| config["auth"]["auth_url"] = format!("{url}/").into()),
+        named.with(|config| config["auth"]["auth_url"] = url.trim_end_matches("/v3").into()),
+        named.with(|config| config["interface"] = "admin".into()),
+        unnamed.with(|config| config["interface"] = "internal".into()),
+        named.with(|config| {
+            config["auth"]["project_name"] = Value::Null;
+            config["auth"]["project_id"] = project["id"].clone();
+        }),
+    ];
+    for creator in [&named, &unnamed] {
+        let volume = creator.create("data", VOLUME, json!({ "size": 1 })).await;
+        for stored in [volume.clone(), volume.clone().in_first_release_format()] {
+            for engine in &spellings {
+                assert_stays(engine, &stored).await;
+            }
+        }
+        named.delete(&volume).await.expect("a delete");
+        let stored = volume.in_first_release_format();
+        for engine in &spellings {
+            assert_eq!(engine.exists(&stored).await, Ok(false));
+        }
+    }
+}
+
+#[tokio::test]
+async fn plan_and_update_agree_on_a_declared_move() {
+    let cloud = Cloud::start().await;
+    let Some((engine, fake)) = Engine::on(&cloud) else {
+        return;
+    };
+    fake.add_region("RegionTwo");
+    let volume = engine.create("data", VOLUME, json!({ "size": 1 })).await;
+    for stored in [volume.clone(), volume.clone().in_first_release_format()] {
+        assert_moves(&engine.with(|it| set_region(it, "RegionTwo")), &stored).await;
+        assert_moves(&engine.as_user("admin", "admin"), &stored).await;
+    }
+    let misspelled = engine.with(|config| set_region(config, "RegionOme"));
+    assert!(misspelled.plan(&volume).await.is_err());
+    misspelled.assert_refuses(&volume).await;
+    assert_eq!(engine.exists(&volume).await, Ok(true));
+}
+
+#[tokio::test]
+async fn wrong_project_is_refused_even_if_other_settings_changed() {
+    let cloud = Cloud::start().await;
+    let Some((engine, _)) = Engine::on(&cloud) else {
+        return;
+    };
+    let volume = engine.create("data", VOLUME, json!({ "size": 1 })).await;
+    // The configuration did not change the project, only the region's spelling.
+    let other = engine.as_user("admin", "admin");
+    let mut asked = other.config["auth"].as_object().expect("a map").clone();
+    asked.retain(|key, _| key == "auth_url" || key.starts_with("project"));
+    let asked = json!(Recorded::of(&asked));
+    let stored = volume.edited(|private| private["asked"] = asked);
+    assert!(other.plan(&stored).await.is_err());
+    other.assert_refuses(&stored).await;
+}
+
+#[tokio::test]
+async fn new_default_region_does_not_make_objects_vanish() {
+    let cloud = Cloud::start().await;
+    let Some((named, fake)) = Engine::on(&cloud) else {
+        return;
+    };
+    let unnamed = named.with(|config| set_region(config, Value::Null));
+    let volume = unnamed.create("data", VOLUME, json!({ "size": 1 })).await;
+    let old = volume.clone().in_first_release_format();
+    fake.add_region("RegionTwo");
+    let restarted = unnamed.with(|_| {});
+    for stored in [&volume, &old] {
+        let failure = restarted.assert_refuses(stored).await;
+        assert!(failure.message.contains("RegionOne"), "{failure}");
+        assert_moves(&named.with(|it| set_region(it, "RegionTwo")), stored).await;
+        let migrated = assert_stays(&named, stored).await;
+        let private: Value = serde_json::from_slice(&migrated.made.private).expect("JSON");
+        assert_eq!(private["location"]["region"], "RegionOne");
+    }
+    named.delete(&old).await.expect("a delete");
+    assert_eq!(named.exists(&old).await, Ok(false));
+}
+
+#[tokio::test]
+async fn endpoint_of_another_deployment_is_refused() {
+    let cloud = Cloud::start().await;
+    let Some((engine, fake)) = Engine::on(&cloud) else {
+        return;
+    };
+    fake.add_region("RegionTwo");
+    let net = engine.create("net", NET, json!({})).await;
+    let url = fake
+        .auth_url()
+        .replace("identity/v3", "RegionTwo/network/v2.0");
+    let misdirected = engine.with(|config| config["network_endpoint_override"] = url.into());
+    misdirected.assert_refuses(&net).await;
+}
+
+#[tokio::test]
+async fn renamed_region_and_new_url_are_the_same_place() {
+    let cloud = Cloud::start().await;
+    let Some((engine, _)) = Engine::on(&cloud) else {
+        return;
+    };
+    let net = engine.create("net", NET, json!({})).await;
+    let stored = net.edited(|private| {
+        private["location"]["region"] = "FormerName".into();
+        private["location"]["endpoints"] = json!(["former.invalid:9696"]);
+    });
+    assert_stays(&engine, &stored).await;
+    engine.delete(&stored).await.expect("a delete");
+    assert_eq!(engine.exists(&stored).await, Ok(false));
+}
+
+#[tokio::test]
+async fn keystone_objects_belong_to_no_project_or_region() {
+    let cloud = Cloud::start().await;
+    let Some((engine, fake)) = Engine::on(&cloud) else {
+        return;
+    };
+    fake.add_region("RegionTwo");
+    let admin = engine.as_user("admin", "admin");
+    let project = "OS::Keystone::Project";
+    let project = admin.create("project", project, json!({})).await;
+    for stored in [project.clone(), project.in_first_release_format()] {
+        assert_stays(&admin.as_user("admin", "demo"), &stored).await;
+        assert_stays(&admin.with(|it| set_region(it, "RegionTwo")), &stored).await;
+    }
+}
+
+#[tokio::test]
+async fn object_that_only_administrators_see_is_not_absent_for_a_member() {
+    let cloud = Cloud::start().await;
+    let Some((member, fake)) = Engine::on(&cloud) else {
+        return;
+    };
+    let admin = member.as_user("admin", "demo");
+    let other_project = fake.inventory()["projects"][0]["id"].take();
+    let properties = json!({ "tenant_id": other_project });
+    let net = admin.create("net", NET, properties).await;
+    member.assert_refuses(&net).await;
+    admin.delete(&net).await.expect("a delete");
+    assert_eq!(admin.exists(&net).await, Ok(false));
+}
