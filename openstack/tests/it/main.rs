@@ -1,11 +1,17 @@
 //! Integration tests of the OpenStack provider.
 
+mod absence;
 mod admin;
 mod drift;
+mod engine;
+mod key_pair_owner;
 mod lives;
+mod location;
+mod login;
 mod lost;
 mod names;
 mod networks;
+mod ownership;
 mod security_groups;
 mod servers;
 mod support;
