@@ -154,7 +154,11 @@ impl QosAssociation {
         let place = SPECS.collection.of(specs);
         let path = format!("{place}/{act}?vol_type_id={}", in_query(kind));
         let ask = Ask::get(Service::Volume, path);
-        call.cloud.ask(call.ctx, ask).await?.found().map(drop)
+        let answer = call.cloud.ask(call.ctx, ask).await?;
+        match act {
+            "disassociate" => answer.found().map(drop),
+            _ => answer.done().map(drop),
+        }
     }
 }
 

@@ -131,6 +131,7 @@ impl Joins for Grants {
         let path = format!("role_assignments?{}.id={}", self.0.word, in_query(target));
         let granted = call.done(Ask::get(Service::Identity, path)).await?;
         let granted = granted["role_assignments"].as_array().into_iter().flatten();
+        let granted = granted.filter(|grant| grant[self.0.word]["id"] == target);
         let told = |grant: &Value| {
             let role = grant["role"]["id"].as_str()?;
             let on = |scope: &str| grant["scope"][scope]["id"].as_str();

@@ -137,6 +137,10 @@ impl ResourceType for RouterInterface {
     }
 
     async fn delete(&self, call: &Call<'_>, id: &str, _kept: Option<&Kept>) -> Result<(), Failure> {
+        // Removal by subnet would also remove an interface that someone else has added since.
+        if self.look(call, id).await?.is_none() {
+            return Ok(());
+        }
         let (router, port, subnet) = joined_by(id);
         let path = format!("routers/{router}/remove_router_interface");
         let body = match subnet {

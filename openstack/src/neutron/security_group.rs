@@ -169,6 +169,10 @@ async fn defaults(call: &Call<'_>, group: &str, there: &[Value]) -> Result<Vec<V
     let mut chosen = answer.done()?;
     let chosen = chosen["default_security_group_rules"].as_array_mut();
     for rule in chosen.into_iter().flatten() {
+        // The query's filter may have been ignored.
+        if rule["used_in_non_default_sg"] == false {
+            continue;
+        }
         if rule["remote_group_id"] == "PARENT" {
             rule["remote_group_id"] = group.into();
         }
