@@ -208,7 +208,9 @@ impl Walk<'_> {
             Ok((_, attributes)) => weighed.attributes = Some(attributes),
             Err(why) => {
                 self.by_schema(definition, &changed, &mut weighed);
-                if is_hosted(type_name) {
+                // Only a configured provider can tell whether its configuration moves the object.
+                let is_configured = self.schema(type_name).is_some_and(|it| it.source.is_some());
+                if is_hosted(type_name) || is_configured {
                     weighed.has_no_plan(why);
                 }
             }
