@@ -98,7 +98,8 @@ impl<'a> Operation<'a> {
         let objection = ownership::objection(&self.call, self.kind(), self.prior).await?;
         if let Some(reason) = &objection {
             let id = self.prior.physical_id.unwrap_or_default();
-            let remark = format!("{id} was not deleted and is no longer managed: {reason}");
+            let remark =
+                format!("only from the stack; {id} was left in the cloud because {reason}");
             self.call.ctx.remark(&remark);
         }
         Ok(objection.is_some())

@@ -1,6 +1,6 @@
 //! Checks that the object behind a stored id still belongs to its instance before it is deleted.
 //!
-//! An id is not proof. Another stack may have imported the object, and ids that users choose (key
+//! An id is not proof. Another cluster may have imported the object, and ids that users choose (key
 //! pair names, flavor ids, region ids) can be reused for an unrelated object.
 
 use anneal_provider::{Failure, Prior};

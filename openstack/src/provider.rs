@@ -237,7 +237,8 @@ impl Provider for OpenStackProvider {
             ApplyRequest::Delete { prior, .. } => {
                 operation.require_same_location().await?;
                 if operation.is_foreign().await? {
-                    return Ok(Applied::Gone);
+                    // The engine drops the remark of a `Gone` result.
+                    return Ok(Applied::Deleted);
                 }
                 let before = complete(prior);
                 let prior = Prior {

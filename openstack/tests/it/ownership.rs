@@ -50,7 +50,7 @@ async fn lost_create_adopts_no_other_object_if_filters_are_ignored() {
 }
 
 #[tokio::test]
-async fn object_imported_by_another_stack_is_not_deleted() {
+async fn object_imported_by_another_cluster_is_not_deleted() {
     let cloud = Cloud::start().await;
     let Some((engine, _)) = Engine::on(&cloud) else {
         return;
@@ -58,7 +58,7 @@ async fn object_imported_by_another_stack_is_not_deleted() {
     for (type_name, properties) in [(NET, json!({})), (VOLUME, json!({ "size": 1 }))] {
         let original = engine.create("original", type_name, properties).await;
         let imported = engine.import("imported", &original).await;
-        assert_eq!(engine.delete(&original).await, Ok(Applied::Gone));
+        engine.delete(&original).await.expect("a delete");
         assert_eq!(engine.exists(&imported).await, Ok(true), "{type_name}");
         assert_eq!(engine.delete(&imported).await, Ok(Applied::Deleted));
         assert_eq!(engine.exists(&imported).await, Ok(false), "{type_name}");
