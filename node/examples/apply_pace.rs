@@ -157,6 +157,7 @@ impl Run {
                 panic!("an assign is answered item by item");
             };
             let items = answers.into_iter().flatten().map(|given| ReportItem {
+                id_scope: Default::default(),
                 instance: given.instance,
                 token: given.token,
                 engine: ENGINE,

@@ -91,6 +91,8 @@ pub enum Feature {
     /// The member numbers of a scaling group can have gaps. An older leader would assume that they
     /// are consecutive, and delete healthy members.
     ScalingGroupsHaveGaps,
+    /// Reports carry the scope of their physical id, and equal ids conflict only within a scope.
+    IdsAreScoped,
 }
 
 impl Feature {
@@ -130,7 +132,8 @@ impl Feature {
             | Self::CallsOutliveEngines => 1,
             Self::SignalsAreAudited
             | Self::NestedResourcesAreMarked
-            | Self::ScalingGroupsHaveGaps => 2,
+            | Self::ScalingGroupsHaveGaps
+            | Self::IdsAreScoped => 2,
         }
     }
 }
@@ -229,6 +232,13 @@ impl CommandKind {
                     item.result = cannot_wait();
                 }
             });
+        }
+        if level < Feature::IdsAreScoped.since()
+            && let CommandKind::Report { items } = &mut self
+        {
+            for item in items {
+                item.id_scope = Default::default();
+            }
         }
         if level < Feature::HooksHold.since() {
             each_set(&mut self, |policy| {

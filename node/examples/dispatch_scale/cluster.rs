@@ -401,6 +401,7 @@ impl Cluster {
                 _ => ActionResult::Done(done),
             };
             items.push(ReportItem {
+                id_scope: Default::default(),
                 instance,
                 token,
                 engine,

@@ -549,6 +549,7 @@ async fn a_namespace_is_told_of_what_is_left_of_a_stack_that_is_gone() {
     let engines = world.client.engines(false).await.unwrap();
     let late = |instance, physical_id: &str| {
         let item = ReportItem {
+            id_scope: Default::default(),
             instance: InstanceId(instance),
             token: Token(1),
             engine: EngineRef {

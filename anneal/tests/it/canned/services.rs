@@ -165,6 +165,8 @@ impl Stacks for Canned {
         stack(&request.into_inner().name)?;
         Ok(Response::new(v1::CheckReply {
             left: Vec::new(),
+            may_duplicate: Vec::new(),
+            unsearched: Vec::new(),
             read: 3,
             index: 42,
             drifts: vec![

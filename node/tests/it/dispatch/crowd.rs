@@ -351,6 +351,7 @@ fn report(assignment: &AssignmentView, dice: &mut Dice) -> ReportItem {
         _ => ActionResult::Done(done),
     };
     ReportItem {
+        id_scope: Default::default(),
         instance: assignment.instance,
         token: assignment.token,
         engine: assignment.engine,

@@ -111,6 +111,12 @@ fn kinds() -> Vec<(&'static str, CommandKind)> {
             },
         ),
         (
+            "report_with_id_scope",
+            CommandKind::Report {
+                items: vec![scoped()],
+            },
+        ),
+        (
             "report_remarked",
             CommandKind::Report {
                 items: vec![remarked()],
@@ -497,6 +503,7 @@ fn done() -> Done {
 
 fn remarked() -> ReportItem {
     ReportItem {
+        id_scope: Default::default(),
         instance: InstanceId(5),
         token: Token(77),
         engine: ENGINE,
@@ -504,6 +511,19 @@ fn remarked() -> ReportItem {
             remark: Some("a remark".into()),
             ..Done::default()
         }),
+    }
+}
+
+fn scoped() -> ReportItem {
+    use anneal_statemachine::command::{IdScope, ReportedScope};
+    let scope = |location, account| IdScope { location, account };
+    ReportItem {
+        id_scope: ReportedScope {
+            scope: scope(7, 8),
+            shared: true,
+            unscoped_holder: Some((InstanceId(4), scope(9, 0))),
+        },
+        ..remarked()
     }
 }
 
@@ -525,6 +545,7 @@ fn half_made() -> ReportItem {
         private: Bytes::from_static(b"private"),
     };
     ReportItem {
+        id_scope: Default::default(),
         instance: InstanceId(5),
         token: Token(77),
         engine: ENGINE,
@@ -590,6 +611,7 @@ fn reports() -> Vec<ReportItem> {
     let (instance, token) = (InstanceId(5), Token(77));
     results
         .map(|result| ReportItem {
+            id_scope: Default::default(),
             instance,
             token,
             engine: ENGINE,

@@ -414,6 +414,7 @@ fn instance() -> InstanceRow {
         traits: traits(),
         host: Some("host-a".into()),
         physical_id: Some("i-1".into()),
+        id_scope: Default::default(),
         definition: digest(1),
         fingerprint: Some(digest(9)),
         outputs: [
@@ -485,6 +486,16 @@ fn instances() -> Vec<Sample<Row>> {
     };
     [
         ("instance", instance()),
+        (
+            "instance_with_id_scope",
+            InstanceRow {
+                id_scope: anneal_statemachine::command::IdScope {
+                    location: 7,
+                    account: 8,
+                },
+                ..instance()
+            },
+        ),
         (
             "instance_by_id_only",
             InstanceRow {
