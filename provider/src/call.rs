@@ -143,6 +143,22 @@ impl CallContext {
         rest.is_some_and(|rest| rest.starts_with('-'))
     }
 
+    /// Whether this cluster was restored from the state of another cluster. A restore appends `.`
+    /// and a number to the cluster id.
+    pub(crate) fn has_predecessor(&self) -> bool {
+        self.instance_id.contains('.')
+    }
+
+    /// Whether an ownership tag is of a cluster from whose state this cluster was restored.
+    pub(crate) fn is_of_predecessor(&self, mark: &str) -> bool {
+        let dots = self.instance_id.match_indices('.');
+        let mut predecessors = dots.map(|(at, _)| &self.instance_id[..at]);
+        predecessors.any(|id| {
+            mark.strip_prefix(id)
+                .is_some_and(|rest| rest.starts_with('-'))
+        })
+    }
+
     /// Reports the physical id as soon as it is known.
     pub fn report_physical_id(&self, physical_id: &str) {
         if let Some(progress) = &self.progress {

@@ -3,6 +3,7 @@
 mod act;
 mod output;
 mod schema;
+mod scope;
 mod told;
 mod whose;
 
@@ -20,6 +21,7 @@ use crate::call::{Attention, CallContext};
 use crate::companion::Companion;
 use crate::compare::Comparison;
 use crate::failure::Failure;
+use crate::identity::{IdScope, IdScopeRequest, Occupant, OccupantRequest};
 use crate::instance_record::InstanceRecords;
 use crate::name::physical_name;
 use crate::path::PropertyPath;
@@ -230,6 +232,33 @@ impl Provider for CommandProvider {
             // Some tell only after the create that something is there.
             Sight::Nothing | Sight::Unclear(_) => None,
         })
+    }
+
+    fn duplicate_risk(&self, _type_name: &str, properties: &Values) -> Option<String> {
+        let can_see = match Told::of(properties) {
+            Ok(told) => told.sight().is_some(),
+            // Some values are not known yet.
+            Err(_) => properties.contains_key("read"),
+        };
+        (!can_see).then(|| "without a `read` command, `create` runs again".to_owned())
+    }
+
+    fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
+        Told::known(request.instance).map_or(IdScope::Type, |told| told.id_scope(request))
+    }
+
+    async fn occupant(
+        &self,
+        ctx: &CallContext,
+        request: OccupantRequest<'_>,
+    ) -> Result<Option<Occupant>, Failure> {
+        let told = Told::of(request.properties)?;
+        if !told.adopt || told.sight().is_none() {
+            return Ok(None);
+        }
+        let printed = self.look_at(ctx, &told, Prior::default()).await?;
+        let physical_id = printed.and_then(|printed| physical_id_of(&printed));
+        Ok(physical_id.map(Occupant::untagged))
     }
 
     async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {

@@ -8,6 +8,7 @@ mod mark;
 mod mount;
 mod named;
 mod object;
+mod occupant;
 mod place;
 mod put;
 mod seen;

@@ -5,7 +5,9 @@ mod clients;
 mod exchange;
 mod fields;
 mod look;
+mod orphans;
 mod schema;
+mod scope;
 mod told;
 mod whose;
 
@@ -22,6 +24,7 @@ use self::whose::settled;
 use crate::call::CallContext;
 use crate::compare::Comparison;
 use crate::failure::Failure;
+use crate::identity::{IdScope, IdScopeRequest, Occupant, OccupantRequest};
 use crate::path::PropertyPath;
 use crate::provider::Provider;
 use crate::read_values::{from_private, given, to_private};
@@ -340,15 +343,40 @@ impl Provider for HttpProvider {
         request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
         match request.properties {
-            Some(properties) => self.left(ctx, &Told::of(properties)?).await,
+            Some(properties) => {
+                let orphan = self.orphan(ctx, &Told::of(properties)?).await?;
+                Ok(orphan.map(|seen| seen.id))
+            }
             None => Ok(None),
         }
+    }
+
+    fn duplicate_risk(&self, _type_name: &str, properties: &Values) -> Option<String> {
+        orphans::duplicate_risk(properties).map(str::to_owned)
+    }
+
+    fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
+        Told::known(request.instance).map_or(IdScope::Type, |told| told.id_scope())
+    }
+
+    async fn occupant(
+        &self,
+        ctx: &CallContext,
+        request: OccupantRequest<'_>,
+    ) -> Result<Option<Occupant>, Failure> {
+        let told = Told::of(request.properties)?;
+        let create = told.create.as_ref().filter(|_| told.adopt);
+        let Some(finder) = create.and_then(|create| told.replaced_by(create)) else {
+            return Ok(None);
+        };
+        let found = self.found_by(ctx, &told, &finder).await?.pop();
+        Ok(found.map(|seen| Occupant::untagged(seen.id)))
     }
 
     async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
         let told = Told::of(request.properties)?;
         let Some(action) = &told.read else {
-            return Err(Failure::refused("an import needs `read`"));
+            return self.import_by_search(ctx, told, request.physical_id).await;
         };
         let answer = self
             .send(ctx, &told, action, Some(request.physical_id))

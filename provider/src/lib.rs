@@ -17,6 +17,7 @@ mod host_record;
 mod hostile;
 mod hosts;
 mod http;
+mod identity;
 mod instance_record;
 pub mod mime;
 mod name;
@@ -51,6 +52,7 @@ pub use heat::{
 pub use host_lock::HostLock;
 pub use hosts::{HOSTS, Hosts, Lenders, Lent, Wanted, hosted_id, is_hosted, own_id, shown_id};
 pub use http::{HttpProvider, choose_tls, client_for};
+pub use identity::{IdScope, IdScopeRequest, Occupant, OccupantRequest};
 pub use name::{is_physical_name_of, physical_name};
 pub use path::{PropertyPath, Step};
 pub use printed::{Logs, LogsRequest};

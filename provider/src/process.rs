@@ -487,6 +487,10 @@ impl Provider for ProcessProvider {
         left::find(ctx)
     }
 
+    fn duplicate_risk(&self, _type_name: &str, _properties: &Values) -> Option<String> {
+        None
+    }
+
     /// What another cluster has left is ended, and started as this one's: its supervisor goes by the old name.
     async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
         let told = Told::of(ctx, request.properties)?;

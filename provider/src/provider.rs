@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use crate::call::{Attention, CallContext};
 use crate::failure::Failure;
+use crate::identity::{IdScope, IdScopeRequest, Occupant, OccupantRequest};
 use crate::path::PropertyPath;
 use crate::printed::{Logs, LogsRequest};
 use crate::request::{
@@ -114,6 +115,30 @@ pub trait Provider: Send + Sync {
         _ctx: &CallContext,
         _request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
+        Ok(None)
+    }
+
+    /// Why [`left_by_another_cluster`](Self::left_by_another_cluster) may miss the object of a
+    /// resource with these properties, so that a create would duplicate the object. `None` if the
+    /// search is reliable. Previews show the reason. Values that are not known yet are null.
+    fn duplicate_risk(&self, type_name: &str, _properties: &Values) -> Option<String> {
+        Some(format!(
+            "the provider of {type_name} cannot reliably find an object without its id"
+        ))
+    }
+
+    /// Where the physical id of an instance is unique. Must not block.
+    fn id_scope(&self, _request: IdScopeRequest<'_>) -> IdScope {
+        IdScope::Type
+    }
+
+    /// The existing object that a create with these properties would overwrite or take over. The
+    /// engine refuses the create if another live resource owns that object. Changes nothing.
+    async fn occupant(
+        &self,
+        _ctx: &CallContext,
+        _request: OccupantRequest<'_>,
+    ) -> Result<Option<Occupant>, Failure> {
         Ok(None)
     }
 

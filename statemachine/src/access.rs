@@ -88,6 +88,34 @@ pub struct Revoked {
     pub by: Option<Text>,
 }
 
+/// Starts the fingerprint of a revocation that covers all earlier certificates. The cutoff time
+/// follows in big-endian order, so the latest cutoff sorts last. No real digest starts like this.
+const CUTOFF_PREFIX: [u8; 24] = [0; 24];
+/// How long a cutoff is stored, in milliseconds: 50 years, longer than any certificate is valid.
+const CUTOFF_LIFETIME_MS: u64 = 50 * 365 * 24 * 60 * 60 * 1000;
+
+impl Revoked {
+    /// Revokes every certificate whose validity starts at or before `cutoff_ms` (since 1970).
+    pub fn all_until(cutoff_ms: u64, name: Text, by: Option<Text>) -> Revoked {
+        Revoked {
+            fingerprint: cutoff_fingerprint(cutoff_ms),
+            name,
+            not_after_ms: cutoff_ms.saturating_add(CUTOFF_LIFETIME_MS),
+            revoked_ms: 0,
+            by,
+        }
+    }
+}
+
+/// The key under which a cutoff is stored among the revoked certificates.
+pub(crate) fn cutoff_fingerprint(cutoff_ms: u64) -> Digest {
+    let mut bytes = [0; 32];
+    let (prefix, time) = bytes.split_at_mut(CUTOFF_PREFIX.len());
+    prefix.copy_from_slice(&CUTOFF_PREFIX);
+    time.copy_from_slice(&cutoff_ms.to_be_bytes());
+    Digest(bytes)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,6 +7,7 @@ mod change;
 mod engine;
 mod hook;
 mod report;
+mod scope;
 
 pub use change::{
     Blob, Change, ChangeStack, CommitStaged, Definition, DeletionPolicy, Difference, Drift,
@@ -19,6 +20,7 @@ pub use report::{
     ActionResult, Done, ErrorClass, Failure, Input, Left, Looked, ObserveItem, ReportItem, Seen,
     Value, Waits,
 };
+pub use scope::{IdScope, ReportedScope};
 
 use crate::access::{Revoked, Token};
 use crate::id::{EngineRef, InstanceId, RequestId, Revision, StackId, Text};

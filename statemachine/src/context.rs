@@ -46,6 +46,8 @@ pub(crate) struct ApplyContext<'s> {
     pub(crate) action: StackAction,
     /// The instance that a report is about, its resource, and when what is reported began.
     pub(crate) begun: Option<(InstanceId, ResourceId, Begun)>,
+    /// The scope of the physical id in the report that is being judged.
+    pub(crate) reported: crate::command::ReportedScope,
     /// Rows are being loaded: nothing is said, what was told is told again.
     pub(crate) loading: bool,
 }
@@ -89,6 +91,7 @@ impl<'s> ApplyContext<'s> {
             trace: None,
             action: StackAction::Update,
             begun: None,
+            reported: Default::default(),
             loading: false,
         }
     }

@@ -19,7 +19,7 @@ pub use stack::{
 
 use crate::access;
 use crate::command::{
-    ErrorClass, Existing, Hook, Hooks, Policy, Reference, StackOptions, TypeTraits,
+    ErrorClass, Existing, Hook, Hooks, IdScope, Policy, Reference, StackOptions, TypeTraits,
 };
 use crate::digest::Digest;
 use crate::id::{
@@ -374,6 +374,8 @@ pub struct InstanceRow {
     pub host: Option<Text>,
     /// The provider's id for it.
     pub physical_id: Option<Text>,
+    /// Where `physical_id` is unique.
+    pub id_scope: IdScope,
     /// The definition that it was last made (or is being made) from.
     pub definition: Digest,
     /// What it was last made to match; `None`: it must be updated.

@@ -6,6 +6,7 @@ use anneal_statemachine::{
     row::{Action, AssignmentRow, EffectRow, InstanceRow, Observed, Output, ReportedDrift, Role},
 };
 
+use super::report::{id_scope, read_id_scope};
 use super::{DecodeError, parts, signal};
 
 pub(super) fn instance(row: &InstanceRow) -> proto::InstanceRow {
@@ -26,6 +27,7 @@ pub(super) fn instance(row: &InstanceRow) -> proto::InstanceRow {
         traits: Some(parts::traits(&row.traits)),
         host: parts::optional_text(&row.host),
         physical_id: parts::optional_text(&row.physical_id),
+        id_scope: id_scope(row.id_scope),
         definition: parts::digest(&row.definition),
         fingerprint: row.fingerprint.as_ref().map(parts::digest),
         outputs: row.outputs.iter().map(output).collect(),
@@ -66,6 +68,7 @@ pub(super) fn read_instance(row: proto::InstanceRow) -> Result<InstanceRow, Deco
         traits: parts::read_traits(row.traits),
         host: parts::read_optional_text(row.host),
         physical_id: parts::read_optional_text(row.physical_id),
+        id_scope: read_id_scope(row.id_scope),
         definition: parts::read_digest(&row.definition)?,
         fingerprint: parts::read_optional_digest(row.fingerprint)?,
         outputs: row

@@ -3,8 +3,8 @@
 use anneal_proto::log::v1::{self as proto, looked, observed, report};
 use anneal_statemachine::{
     command::{
-        ActionResult, Done, Failure, Input, Left, Looked, ObserveItem, ReportItem, Seen, Value,
-        Waits,
+        ActionResult, Done, Failure, IdScope, Input, Left, Looked, ObserveItem, ReportItem,
+        ReportedScope, Seen, Value, Waits,
     },
     id::{InstanceId, Token},
 };
@@ -13,7 +13,12 @@ use super::{DecodeError, parts, required};
 
 /// The result of an action, for the wire.
 pub fn report(item: &ReportItem) -> proto::Report {
+    let holder = item.id_scope.unscoped_holder;
     proto::Report {
+        id_scope: id_scope(item.id_scope.scope),
+        shared_id: item.id_scope.shared,
+        unscoped_holder: holder.map_or(0, |(holder, _)| holder.0),
+        unscoped_holder_scope: holder.and_then(|(_, scope)| id_scope(scope)),
         instance: item.instance.0,
         token: item.token.0,
         engine: Some(parts::engine(&item.engine)),
@@ -34,7 +39,14 @@ pub fn report(item: &ReportItem) -> proto::Report {
 
 /// The result of an action, from the wire.
 pub fn read_report(item: proto::Report) -> Result<ReportItem, DecodeError> {
+    let holder_scope = item.unscoped_holder_scope;
+    let holder = InstanceId(item.unscoped_holder);
     Ok(ReportItem {
+        id_scope: ReportedScope {
+            scope: read_id_scope(item.id_scope),
+            shared: item.shared_id,
+            unscoped_holder: holder_scope.map(|scope| (holder, read_id_scope(Some(scope)))),
+        },
         instance: InstanceId(item.instance),
         token: Token(item.token),
         engine: parts::read_engine(item.engine)?,
@@ -44,6 +56,19 @@ pub fn read_report(item: proto::Report) -> Result<ReportItem, DecodeError> {
             item.along,
         )?,
     })
+}
+
+/// The default scope encodes to nothing, so that unscoped reports and rows keep their bytes.
+pub(super) fn id_scope(scope: IdScope) -> Option<proto::IdScope> {
+    let IdScope { location, account } = scope;
+    scope
+        .is_scoped()
+        .then_some(proto::IdScope { location, account })
+}
+
+pub(super) fn read_id_scope(scope: Option<proto::IdScope>) -> IdScope {
+    let proto::IdScope { location, account } = scope.unwrap_or_default();
+    IdScope { location, account }
 }
 
 fn result(result: &ActionResult) -> report::Result {

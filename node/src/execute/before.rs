@@ -30,7 +30,7 @@ impl Before {
         }
     }
 
-    fn of(rows: &Rows<'_>, instance: InstanceId) -> std::io::Result<Self> {
+    pub(super) fn of(rows: &Rows<'_>, instance: InstanceId) -> std::io::Result<Self> {
         let properties = rows.properties(instance)?;
         let attributes = rows.attributes(instance)?;
         Ok(Self {

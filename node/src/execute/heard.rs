@@ -7,6 +7,7 @@ use anneal_statemachine::command::ActionResult;
 use anneal_statemachine::id::Text;
 use anneal_statemachine::view::AssignmentView;
 
+use super::id_scope::Scopes;
 use super::order::Order;
 use super::walk::{lock, send};
 use crate::lease::Engine;
@@ -51,16 +52,23 @@ pub(super) struct Heard {
     known: Mutex<Option<String>>,
     remarks: Mutex<Vec<String>>,
     waits: Arc<Waits>,
+    scopes: Scopes,
 }
 
 impl Heard {
-    pub(super) fn new(engine: Arc<Engine>, assignment: AssignmentView, waits: Arc<Waits>) -> Self {
+    pub(super) fn new(
+        engine: Arc<Engine>,
+        assignment: AssignmentView,
+        waits: Arc<Waits>,
+        scopes: Scopes,
+    ) -> Self {
         Self {
             engine,
             assignment,
             known: Mutex::default(),
             remarks: Mutex::default(),
             waits,
+            scopes,
         }
     }
 
@@ -80,11 +88,9 @@ impl Progress for Heard {
         let before = lock(&self.known).replace(physical_id.to_owned());
         if before.as_deref() != Some(physical_id) {
             let physical_id = physical_id.into();
-            send(
-                &self.engine,
-                &self.assignment,
-                ActionResult::LatePhysicalId { physical_id },
-            );
+            let result = ActionResult::LatePhysicalId { physical_id };
+            let scope = self.scopes.for_report(&result);
+            send(&self.engine, &self.assignment, result, scope);
         }
     }
 

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use anneal_provider::{BootTime, Progress};
 use anneal_statemachine::StateMachine;
-use anneal_statemachine::command::{ActionResult, Done, ReportItem};
+use anneal_statemachine::command::{ActionResult, Done, ReportItem, ReportedScope};
 use anneal_statemachine::id::{InstanceId, Text, Token};
 use anneal_statemachine::row::Action;
 use anneal_statemachine::view::AssignmentView;
@@ -20,10 +20,11 @@ use super::call::{self, call_now};
 use super::definitions::Definitions;
 use super::facts::{self, Facts, NotBegun, Walked};
 use super::heard::{Heard, Waits};
+use super::id_scope::{Scopes, spare_shared_object};
 use super::ledger::Duty;
 use super::order::{Order, Prepared, Surroundings};
 use super::traced::TracedAction;
-use super::{along, verdict};
+use super::{along, takeover, verdict};
 use crate::codec;
 use crate::failpoint::{self, Failpoint};
 use crate::lease::Engine;
@@ -95,7 +96,7 @@ impl Shared {
             if let Some(duty) = duties.pop_front()
                 && let Some(result) = result
             {
-                self.report(&duty, result);
+                self.report(&duty, result, ReportedScope::default());
             }
         }
         duties
@@ -109,12 +110,14 @@ impl Shared {
             }
             match self.prepare(&duty, &walked) {
                 Step::Dropped => {}
-                Step::Ended(result) => self.report(&duty, result),
+                Step::Ended(result) => self.report(&duty, result, ReportedScope::default()),
                 Step::Ask(order) => {
                     // It ends once its result is on its way: a member that stops waits for both.
                     let under_way = UnderWay::begin(&self, &order);
-                    let result = self.ask(*order, &under_way, &mut walked);
-                    self.report(&duty, result.await);
+                    let mut scopes = Scopes::before_call(&self.replica, &order);
+                    let result = self.ask(*order, &under_way, &mut scopes, &mut walked).await;
+                    let scope = scopes.for_report(&result);
+                    self.report(&duty, result, scope);
                 }
             }
         }
@@ -124,12 +127,14 @@ impl Shared {
         &self,
         order: Order,
         under_way: &UnderWay<'_>,
+        scopes: &mut Scopes,
         walked: &mut Walked,
     ) -> ActionResult {
         let early = Arc::new(Heard::new(
             Arc::clone(&self.engine),
             order.facts.assignment.clone(),
             Arc::clone(&under_way.waits),
+            scopes.clone(),
         ));
         let ctx = self.context(&order, under_way.cancel.clone(), Some(early.clone()));
         if !ctx.may_act() {
@@ -139,11 +144,20 @@ impl Shared {
         if self.is_void(&order) {
             return verdict::declined(NotBegun::Revoked.to_string());
         }
+        if let Some(spared) = spare_shared_object(&self.replica, &order) {
+            walked.done.insert(order.facts.assignment.instance);
+            return spared;
+        }
+        let ask = match takeover::check(self, &order, scopes, &ctx).await {
+            Ok(ask) => ask,
+            Err(refused) => return refused,
+        };
         failpoint::pass(Failpoint::CallBegins);
         let traced = TracedAction::begin(&order.facts);
         let began = Instant::now();
-        let said = call::call(&*order.provider, &ctx, order.ask()).await;
+        let said = call::call(&*order.provider, &ctx, ask).await;
         failpoint::pass(Failpoint::CallEnded);
+        scopes.after_call(&order, &said);
         let took = began.elapsed();
         let r#type = order.facts.assignment.type_name.to_string();
         let action = order.facts.assignment.action.to_string();
@@ -283,7 +297,7 @@ impl Shared {
         order.context(&self.surroundings, not_after, cancel, progress)
     }
 
-    fn report(&self, duty: &Duty, result: ActionResult) {
+    fn report(&self, duty: &Duty, result: ActionResult, scope: ReportedScope) {
         tracing::debug!(
             instance = %duty.assignment.instance,
             token = %duty.assignment.token,
@@ -291,7 +305,7 @@ impl Shared {
             result = word(&result),
             "an action ended"
         );
-        send(&self.engine, &duty.assignment, result);
+        send(&self.engine, &duty.assignment, result, scope);
     }
 
     /// Cancels what runs and fits.
@@ -398,12 +412,18 @@ impl Drop for UnderWay<'_> {
 const MAX_REPORT_BYTES: usize = COMMAND_BYTES - (4 << 20);
 
 /// Puts a result on its way to the leader.
-pub(super) fn send(engine: &Engine, assignment: &AssignmentView, result: ActionResult) {
+pub(super) fn send(
+    engine: &Engine,
+    assignment: &AssignmentView,
+    result: ActionResult,
+    id_scope: ReportedScope,
+) {
     let mut item = ReportItem {
         instance: assignment.instance,
         token: assignment.token,
         engine: assignment.engine,
         result,
+        id_scope,
     };
     let mut report = codec::report(&item).encode_to_vec();
     if report.len() > MAX_REPORT_BYTES {

@@ -14,6 +14,7 @@ use super::accounts::Accounts;
 use super::mark::{Marks, Owner};
 use super::mount::is_mount_point;
 use super::object::{Object, Place};
+use super::occupant::occupant_at;
 use super::place::{
     absolute, absolute_for, as_id, before_effect, conflict, is_nothing, mounted, on_disk,
     out_of_time, parent, sync_parent, without_verdict,
@@ -23,6 +24,7 @@ use super::seen::{Opened, Seen, see};
 use crate::call::CallContext;
 use crate::compare::Comparison;
 use crate::failure::{Failure, FailureClass, Verdict};
+use crate::identity::{Occupant, OccupantRequest};
 use crate::path::PropertyPath;
 use crate::provider::Provider;
 use crate::read_values::{from_private, mode, text, to_private};
@@ -236,6 +238,23 @@ impl<T: Object> Provider for NamedProvider<T> {
         .await
     }
 
+    fn duplicate_risk(&self, _type_name: &str, _properties: &Values) -> Option<String> {
+        None
+    }
+
+    async fn occupant(
+        &self,
+        ctx: &CallContext,
+        request: OccupantRequest<'_>,
+    ) -> Result<Option<Occupant>, Failure> {
+        let wanted = wanted::<T>(ctx, request.properties, None)?;
+        if !request.importing && !wanted.takes_over() {
+            return Ok(None);
+        }
+        let call = ctx.clone();
+        on_disk(move || Ok(occupant_at(&call, wanted.place()))).await
+    }
+
     async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
         let wanted = wanted::<T>(ctx, request.properties, None)?;
         if absolute_for(ctx, request.physical_id)? != wanted.place().path {
@@ -259,7 +278,7 @@ fn moved<T: Object>(prior: Prior<'_>, was: Option<&T>, wanted: &T) -> bool {
 
 /// Whether a path leads to this place, however it is written and by whatever links. To take it for another would be to
 /// delete what is there with the old one.
-fn is_at(place: &Place, path: &Path) -> bool {
+pub(super) fn is_at(place: &Place, path: &Path) -> bool {
     let whole = |path: &Path| {
         Some((
             fs::canonicalize(parent(path)).ok()?,

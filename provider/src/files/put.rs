@@ -34,6 +34,12 @@ pub(super) fn begun_at(ctx: &CallContext) -> Result<Option<PathBuf>, Failure> {
     Ok(begun.map(|begun| begun.path))
 }
 
+/// The path at which another instance created its object, if this host has a readable record.
+pub(super) fn begun_by(ctx: &CallContext, instance_id: &str) -> Option<PathBuf> {
+    let begun = RECORDS.recall_as::<Begun>(ctx, instance_id).ok()??;
+    Some(begun.path)
+}
+
 /// The instance has nothing on this host any more.
 pub(super) fn forget(ctx: &CallContext) {
     // What was prepared can't be found without its record.

@@ -24,6 +24,15 @@ pub(super) struct Answer {
 }
 
 impl Answer {
+    /// The response that a successful read of `object` would have produced.
+    pub(super) fn showing(object: &Value) -> Self {
+        Self {
+            status: 200,
+            text: object.to_string(),
+            retry_after: None,
+        }
+    }
+
     /// The answer as JSON; null if it is none.
     pub(super) fn json(&self) -> Value {
         serde_json::from_str(&self.text).unwrap_or_default()

@@ -28,11 +28,15 @@ struct Before {
 pub(super) struct Seen {
     pub(super) id: String,
     /// Whether its fields say that it is this instance's. None if they do not tell.
-    ours: Option<bool>,
+    pub(super) ours: Option<bool>,
     /// Its fields say that some instance of this cluster has made it.
-    of_this_cluster: bool,
+    pub(super) of_this_cluster: bool,
+    /// Its ownership tag names a cluster from whose state this cluster was restored.
+    pub(super) of_predecessor: bool,
     /// It shows what was declared, and no field of that is another.
-    as_declared: bool,
+    pub(super) as_declared: bool,
+    /// The object as the server returned it.
+    pub(super) object: Value,
 }
 
 /// A request that finds the object of a lost create.
@@ -41,10 +45,10 @@ pub(super) struct Finder {
     /// The request is `find`, whose answer may be a list; else it looks at a place that is known.
     pub(super) lists: bool,
     /// The request asks for our mark, so that whatever it finds is ours.
-    by_mark: bool,
+    pub(super) by_mark: bool,
 }
 
-fn names_us(text: &str) -> bool {
+pub(super) fn names_us(text: &str) -> bool {
     text.contains("{instance}") || text.contains("{key}")
 }
 
@@ -66,7 +70,7 @@ impl Told {
     }
 
     /// How to look at what `create` would take the place of: a PUT sets what is at its path, whatever that was.
-    fn replaced_by(&self, create: &Action) -> Option<Finder> {
+    pub(super) fn replaced_by(&self, create: &Action) -> Option<Finder> {
         if create.method != "PUT" || names_us(&create.path) || create.needs_id() {
             return None;
         }
@@ -86,24 +90,20 @@ impl Told {
         let body = own.or(self.body.as_ref());
         let is_ours = |mark: &str, there: &str| there == names.in_text(mark);
         let of_this_cluster = |_: &str, there: &str| ctx.is_of_this_cluster(there);
+        let of_predecessor = |_: &str, there: &str| ctx.is_of_predecessor(there);
         let desired = self.desired();
         Seen {
             id,
             ours: body.and_then(|body| marks(body, object, is_ours)),
             of_this_cluster: body.and_then(|body| marks(body, object, of_this_cluster))
                 == Some(true),
+            of_predecessor: body.and_then(|body| marks(body, object, of_predecessor)) == Some(true),
+            object: object.clone(),
             as_declared: desired.is_some_and(|desired| {
                 !told_fields(desired, object).is_empty()
                     && differences(desired, object, &[]).is_empty()
             }),
         }
-    }
-
-    /// How to find what another cluster has made, whose marks nobody knows.
-    fn finder_of_others(&self) -> Option<Finder> {
-        let at_place = || self.replaced_by(self.create.as_ref()?);
-        let finder = self.finder().filter(|finder| !finder.by_mark);
-        finder.or_else(at_place)
     }
 }
 
@@ -150,35 +150,6 @@ impl HttpProvider {
         let ids = Some(found.into_iter().map(|seen| seen.id).collect());
         let before = Before { ids, ..before };
         RECORDS.remember(ctx, &before).map(|()| None)
-    }
-
-    /// What a lost cluster has left: the object in the resource's place, or the one in the list that `find` gives which is as
-    /// declared. One that has changed since could be anybody's. What carries this instance's own mark is its own: a cluster that went
-    /// on from an older state has forgotten that it was made.
-    pub(super) async fn left(
-        &self,
-        ctx: &CallContext,
-        told: &Told,
-    ) -> Result<Option<String>, Failure> {
-        let finder = told.finder_of_others().or_else(|| told.finder());
-        let Some(finder) = finder.filter(|_| told.create.is_some() && told.read.is_some()) else {
-            return Ok(None);
-        };
-        let mut left = self.found_by(ctx, told, &finder).await?;
-        let is_own = |seen: &Seen| finder.by_mark || seen.ours == Some(true);
-        if let Some(own) = left.iter().position(is_own) {
-            return Ok(Some(left.swap_remove(own).id));
-        }
-        left.retain(|seen| !seen.of_this_cluster && (seen.as_declared || !finder.lists));
-        if left.len() > 1 {
-            let ids: Vec<&str> = left.iter().map(|seen| seen.id.as_str()).collect();
-            return Err(Failure::refused(format!(
-                "lost clusters have left more than one: {}. Say which: --import {}=ID",
-                ids.join(", "),
-                ctx.resource
-            )));
-        }
-        Ok(left.pop().map(|seen| seen.id))
     }
 }
 

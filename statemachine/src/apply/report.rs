@@ -6,7 +6,7 @@ mod failed;
 mod late;
 mod looked;
 
-use crate::command::{ActionResult, Failure, Hook, ReportItem};
+use crate::command::{ActionResult, Failure, Hook, ReportItem, ReportedScope};
 use crate::context::ApplyContext;
 use crate::event::{Begun, EventKind};
 use crate::id::{InstanceId, ResourceId, Text};
@@ -21,6 +21,7 @@ impl ApplyContext<'_> {
         let mut judgements = Vec::with_capacity(items.len());
         for item in items {
             judgements.push(self.judge(item));
+            self.reported = ReportedScope::default();
             // The next item may stand on this one: a chunk reports in order.
             self.apply_rules();
         }
@@ -33,7 +34,9 @@ impl ApplyContext<'_> {
             token,
             engine,
             result,
+            id_scope,
         } = item;
+        self.accept_scope(id_scope);
         let Some(instance) = self.state.instances.get(&id) else {
             return self.late_for_forgotten(id, result);
         };
@@ -44,6 +47,7 @@ impl ApplyContext<'_> {
             return self.late_for_known(id, result);
         };
         let assignment = assignment.clone();
+        self.set_id_scope(id, self.reported.scope);
         self.begun = self.begun_by(id);
         match result {
             ActionResult::LatePhysicalId { .. } => {
@@ -54,6 +58,21 @@ impl ApplyContext<'_> {
         }
         self.begun = None;
         Judgement::Counts
+    }
+
+    /// Notes the scope of the report that is judged next, and stores the scope that the engine
+    /// computed for an unscoped holder of the same id.
+    fn accept_scope(&mut self, reported: ReportedScope) {
+        if !self.state.has(Feature::IdsAreScoped) {
+            return;
+        }
+        self.reported = reported;
+        if let Some((holder, scope)) = reported.unscoped_holder
+            && let Some(instance) = self.state.instances.get(&holder)
+            && !instance.row.id_scope.is_scoped()
+        {
+            self.set_id_scope(holder, scope);
+        }
     }
 
     /// When the action began that an engine reports on, if events tell that.

@@ -1,6 +1,7 @@
 //! What engines tell: results of assigned actions, and differences seen by observation. Knows nothing
 //! of how they are judged.
 
+use super::ReportedScope;
 use crate::digest::Digest;
 use crate::id::{EngineRef, InstanceId, Text, Token};
 use bytes::Bytes;
@@ -16,6 +17,8 @@ pub struct ReportItem {
     pub engine: EngineRef,
     /// How it ended.
     pub result: ActionResult,
+    /// Where the physical id in `result` is unique.
+    pub id_scope: ReportedScope,
 }
 
 /// A value that an instance offers to others.

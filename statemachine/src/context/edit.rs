@@ -1,6 +1,7 @@
 //! Changing instances: the only place where an instance's row changes. It keeps the table of legal
 //! changes, the indexes, and wakes whom a change may concern.
 
+use crate::command::IdScope;
 use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId, Text};
 use crate::level::Feature;
@@ -43,9 +44,13 @@ impl ApplyContext<'_> {
                 .definition(row.definition)
                 .type_name
                 .clone();
-            self.state
-                .held
-                .take(&type_name, row.host.as_deref(), physical_id, id);
+            self.state.held.take(
+                &type_name,
+                row.host.as_deref(),
+                physical_id,
+                row.id_scope,
+                id,
+            );
         }
         let (owner, current) = (row.resource, row.is_current());
         let before = self.state.instances.insert(id, Instance::new(row));
@@ -322,7 +327,7 @@ impl ApplyContext<'_> {
         self.state.resource_mut(from).current = None;
     }
 
-    /// Sets an instance's physical id, which no other instance holds.
+    /// Sets an instance's physical id, which no unscoped instance holds if this one is unscoped.
     pub(crate) fn set_physical_id(&mut self, id: InstanceId, physical_id: Option<Text>) {
         let row = &self.state.instance(id).row;
         if row.physical_id == physical_id {
@@ -334,17 +339,32 @@ impl ApplyContext<'_> {
             .definition(row.definition)
             .type_name
             .clone();
-        let host = row.host.clone();
+        let (host, scope) = (row.host.clone(), row.id_scope);
         let before = row.physical_id.clone();
         if let Some(before) = &before {
             self.state
                 .held
-                .free(&type_name, host.as_deref(), before, id);
+                .free(&type_name, host.as_deref(), before, scope, id);
         }
         if let Some(after) = &physical_id {
-            self.state.held.take(&type_name, host.as_deref(), after, id);
+            self.state
+                .held
+                .take(&type_name, host.as_deref(), after, scope, id);
         }
         self.state.instance_mut(id).row.physical_id = physical_id;
+        self.touched.instances.insert(id);
+    }
+
+    /// Narrows or moves the scope of an instance's physical id. A scope is never removed.
+    pub(crate) fn set_id_scope(&mut self, id: InstanceId, scope: IdScope) {
+        let row = &self.state.instance(id).row;
+        if !scope.is_scoped() || row.id_scope == scope {
+            return;
+        }
+        let physical_id = row.physical_id.clone();
+        self.set_physical_id(id, None);
+        self.state.instance_mut(id).row.id_scope = scope;
+        self.set_physical_id(id, physical_id);
         self.touched.instances.insert(id);
     }
 

@@ -1,7 +1,7 @@
 //! Who holds an object. A program may give several objects the same id, and one object may be found by its id from several
 //! stacks: so the two are asked for in different ways.
 
-use crate::command::{TypeTraits, Value};
+use crate::command::{IdScope, TypeTraits, Value};
 use crate::context::ApplyContext;
 use crate::digest::{Digest, value_digest};
 use crate::id::{InstanceId, Text};
@@ -24,15 +24,65 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Who holds this physical id, if another instance does.
-    pub(crate) fn other_holder(&self, id: InstanceId, physical_id: &str) -> Option<InstanceId> {
-        let host = self.state.instance(id).row.host.as_deref();
-        let held = &self.state.held;
-        held.holder(self.type_name_of(id), host, physical_id)
-            .filter(|holder| *holder != id)
+    /// The scope of an id that is reported for an instance: the report's, or else the stored one.
+    pub(crate) fn scope_of(&self, id: InstanceId) -> IdScope {
+        match self.reported.scope.is_scoped() {
+            true => self.reported.scope,
+            false => self.state.instance(id).row.id_scope,
+        }
     }
 
-    /// Who holds the object that has this id where a provider with these traits leads.
+    /// Another instance that holds this physical id in an overlapping scope.
+    pub(crate) fn other_holder(&self, id: InstanceId, physical_id: &str) -> Option<InstanceId> {
+        let scope = self.scope_of(id);
+        self.state.other_holders(id, physical_id, scope).next()
+    }
+
+    /// The instance that owns the object that a create found in its way.
+    pub(crate) fn holder_in_the_way(
+        &self,
+        id: InstanceId,
+        physical_id: &str,
+    ) -> Option<InstanceId> {
+        // The provider has seen the object, so a different account does not hide it.
+        let scope = self.scope_of(id).in_any_account();
+        let in_scope = self.state.other_holders(id, physical_id, scope).next();
+        if in_scope.is_some() || !self.reported.shared {
+            return in_scope;
+        }
+        // A shared scope follows the definition, and may have changed along with it. The object then
+        // belongs to the predecessor, or to a resource that was removed in the same change.
+        let stack_of = |id: InstanceId| {
+            let resource = self.state.instance(id).row.resource;
+            self.state.resource(resource).row.stack
+        };
+        let mut all = self
+            .state
+            .other_holders(id, physical_id, IdScope::default());
+        all.find(|holder| !self.state.wanted(*holder) && stack_of(*holder) == stack_of(id))
+    }
+
+    /// The holder that keeps an instance with a scoped id from taking that id.
+    fn scoped_rival(&self, id: InstanceId, physical_id: &str) -> Option<InstanceId> {
+        let row = &self.state.instance(id).row;
+        if row.seen_present && row.physical_id.as_deref() == Some(physical_id) {
+            // An update may move the scope. The object is still the one that the instance had.
+            return None;
+        }
+        if self.takes_over_named(id) {
+            // Nothing was created, so a refusal leaks nothing. Other credentials may well lead to
+            // the holder's object.
+            let scope = self.scope_of(id).in_any_account();
+            return self.state.other_holders(id, physical_id, scope).next();
+        }
+        match self.reported.shared {
+            true => None,
+            false => self.other_holder(id, physical_id),
+        }
+    }
+
+    /// The unscoped holder of the object that has this id where a provider with these traits leads.
+    /// Scoped holders are checked when an engine reports, because only engines can compute scopes.
     pub(crate) fn holder_of_object(
         &self,
         type_name: &str,
@@ -83,6 +133,9 @@ impl ApplyContext<'_> {
         physical_id: &str,
         values: &[Value],
     ) -> Option<InstanceId> {
+        if self.scope_of(id).is_scoped() {
+            return self.scoped_rival(id, physical_id);
+        }
         let row = &self.state.instance(id).row;
         let import = self.state.resource(row.resource).row.import.as_ref();
         let may_be_adopted = row.traits.outlives_engine && self.takes_over(id);

@@ -302,9 +302,13 @@ fn place_instance(
     }
     if let Some(physical_id) = &row.physical_id {
         let type_name = state.catalogue.definition(row.definition).type_name.clone();
-        state
-            .held
-            .take(&type_name, row.host.as_deref(), physical_id, id);
+        state.held.take(
+            &type_name,
+            row.host.as_deref(),
+            physical_id,
+            row.id_scope,
+            id,
+        );
     }
     state.instances.insert(id, Instance::new(*row));
     Ok(())

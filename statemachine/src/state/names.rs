@@ -1,9 +1,11 @@
-//! Who holds which physical id. No two instances hold the same (type, host, physical id). Knows
-//! nothing of what happens when two want to.
+//! The index from (type, host, physical id) to the instances that hold the id. At most one of them
+//! is unscoped. Conflicts between holders are resolved elsewhere.
 
+use crate::command::IdScope;
 use crate::digest::Digest;
 use crate::id::InstanceId;
 use crate::row::{APART, is_hosted};
+use crate::state::State;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A physical id as people know it; empty: only its instance tells the object from others. Ids of types that no program brings may
@@ -28,6 +30,8 @@ pub(crate) struct Held {
     by_name: BTreeMap<[u8; 16], InstanceId>,
     /// The same by the ids that people know, where those are others.
     by_shown: BTreeSet<([u8; 16], InstanceId)>,
+    /// Instances whose ids have a scope. They are in neither of the other two indexes.
+    scoped: BTreeSet<([u8; 16], IdScope, InstanceId)>,
 }
 
 /// The key of what people know by another id than the cluster.
@@ -49,7 +53,23 @@ fn key(type_name: &str, host: Option<&str>, physical_id: &str) -> [u8; 16] {
     key
 }
 
+/// The inclusive ranges of scopes that overlap `scope`. Ranges keep a lookup cheap when many
+/// instances report the same id.
+fn overlapping(scope: IdScope) -> [Option<(IdScope, IdScope)>; 2] {
+    let last_in = |location| IdScope {
+        location,
+        account: u64::MAX,
+    };
+    let any_account = scope.in_any_account();
+    match (scope.location, scope.account) {
+        (0, _) => [Some((IdScope::default(), last_in(u64::MAX))), None],
+        (location, 0) => [Some((any_account, last_in(location))), None],
+        _ => [Some((any_account, any_account)), Some((scope, scope))],
+    }
+}
+
 impl Held {
+    /// The unscoped holder of an id.
     pub(crate) fn holder(
         &self,
         type_name: &str,
@@ -59,6 +79,23 @@ impl Held {
         self.by_name
             .get(&key(type_name, host, physical_id))
             .copied()
+    }
+
+    /// All holders of an id whose scopes overlap `scope`, the unscoped holder first.
+    pub(crate) fn holders(
+        &self,
+        type_name: &str,
+        host: Option<&str>,
+        physical_id: &str,
+        scope: IdScope,
+    ) -> impl Iterator<Item = InstanceId> + use<'_> {
+        let key = key(type_name, host, physical_id);
+        let ranges = overlapping(scope).into_iter().flatten();
+        let scoped = ranges.flat_map(move |(first, last)| {
+            let all = (key, first, InstanceId(0))..=(key, last, InstanceId(u64::MAX));
+            self.scoped.range(all).map(|(.., holder)| *holder)
+        });
+        self.by_name.get(&key).copied().into_iter().chain(scoped)
     }
 
     /// Who holds objects of programs that people know by this id.
@@ -77,8 +114,14 @@ impl Held {
         type_name: &str,
         host: Option<&str>,
         physical_id: &str,
+        scope: IdScope,
         by: InstanceId,
     ) {
+        if scope.is_scoped() {
+            let key = key(type_name, host, physical_id);
+            self.scoped.insert((key, scope, by));
+            return;
+        }
         let before = self.by_name.insert(key(type_name, host, physical_id), by);
         assert!(
             before.is_none_or(|holder| holder == by),
@@ -93,15 +136,34 @@ impl Held {
         type_name: &str,
         host: Option<&str>,
         physical_id: &str,
+        scope: IdScope,
         by: InstanceId,
     ) {
         let key = key(type_name, host, physical_id);
+        self.scoped.remove(&(key, scope, by));
         if self.by_name.get(&key) == Some(&by) {
             self.by_name.remove(&key);
         }
         if let Some(key) = shown_key(type_name, physical_id) {
             self.by_shown.remove(&(key, by));
         }
+    }
+}
+
+impl State {
+    /// The other instances of `id`'s type and host that hold `physical_id` in a scope that overlaps
+    /// `scope`.
+    pub(crate) fn other_holders(
+        &self,
+        id: InstanceId,
+        physical_id: &str,
+        scope: IdScope,
+    ) -> impl Iterator<Item = InstanceId> + use<'_> {
+        let row = &self.instance(id).row;
+        let type_name = &self.catalogue.definition(row.definition).type_name;
+        let host = row.host.as_deref();
+        let holders = self.held.holders(type_name, host, physical_id, scope);
+        holders.filter(move |holder| *holder != id)
     }
 }
 

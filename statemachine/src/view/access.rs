@@ -1,7 +1,7 @@
 //! Who may do what, for whoever checks callers, and for people.
 
 use crate::StateMachine;
-use crate::access::{Revoked, Token};
+use crate::access::{Revoked, Token, cutoff_fingerprint};
 use crate::digest::Digest;
 
 impl StateMachine {
@@ -18,6 +18,14 @@ impl StateMachine {
     /// The revocation of a certificate, if it was revoked.
     pub fn revoked(&self, fingerprint: &Digest) -> Option<&Revoked> {
         self.state.revoked.get(fingerprint)
+    }
+
+    /// The [blanket revocation](Revoked::all_until) that covers a certificate whose validity starts
+    /// at `not_before_ms` (since 1970), if any.
+    pub fn revoked_by_cutoff(&self, not_before_ms: u64) -> Option<&Revoked> {
+        let later = cutoff_fingerprint(not_before_ms)..=cutoff_fingerprint(u64::MAX);
+        let mut cutoffs = self.state.revoked.range(later);
+        cutoffs.next_back().map(|(_, revoked)| revoked)
     }
 
     /// All revoked certificates, in order of fingerprint.

@@ -8,6 +8,7 @@ mod engine;
 mod explain;
 mod glance;
 mod graph;
+mod holders;
 mod ready;
 mod stack;
 mod status;

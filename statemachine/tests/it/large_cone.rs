@@ -73,6 +73,7 @@ fn hub_in_flight() -> (Member, StackId, CommandKind) {
     let given = answers[0].clone().expect("the hub may start");
     let report = CommandKind::Report {
         items: vec![ReportItem {
+            id_scope: Default::default(),
             instance: given.instance,
             token: given.token,
             engine,

@@ -193,6 +193,14 @@ fn histories_in_which_objects_are_taken_over_keep_every_law() {
 }
 
 #[test]
+fn histories_with_equal_ids_in_different_scopes_keep_every_law() {
+    let draw = |seed| Config::draw(seed).with_scoped_ids();
+    let (coverage, _) = harness::examine_many(ORDINARY_SEEDS / 4, draw, own_leader);
+    let demanded = ["a late physical id is kept", "a create stops half-way"];
+    assert_eq!(coverage.missing(&demanded), Vec::<&str>::new());
+}
+
+#[test]
 fn histories_in_which_resources_are_renamed_keep_every_law() {
     let draw = |seed| Config::draw(seed).with_renames();
     let (coverage, _) = harness::examine_many(ORDINARY_SEEDS / 4, draw, own_leader);

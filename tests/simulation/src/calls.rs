@@ -1,6 +1,8 @@
 //! A call and its end, in every way in which it may end. It must not know assignments.
 
-use anneal_statemachine::command::{ActionResult, Done, ErrorClass, Failure, Input, Looked, Value};
+use anneal_statemachine::command::{
+    ActionResult, Done, ErrorClass, Failure, IdScope, Input, Looked, ReportedScope, Value,
+};
 use anneal_statemachine::digest::value_digest;
 use anneal_statemachine::id::{InstanceId, Text};
 use anneal_statemachine::row::Action;
@@ -12,6 +14,18 @@ use crate::reference::{Reference, Rows};
 
 use super::engines::{Around, Engine, Stage, StepResult};
 use super::signals::until_signalled;
+
+/// The scope that an engine reports with the result of a call.
+pub(crate) fn scope_of(call: &Call) -> ReportedScope {
+    let scope = IdScope {
+        location: call.location,
+        account: 0,
+    };
+    ReportedScope {
+        scope,
+        ..ReportedScope::default()
+    }
+}
 
 impl Engine {
     pub fn effect(

@@ -142,6 +142,7 @@ impl Config {
             signals: true,
             made_anew: false,
             outlives_engine: false,
+            scoped_ids: false,
         };
         self
     }
@@ -176,6 +177,16 @@ impl Config {
                     ..kind.clone()
                 };
             }
+        }
+        self
+    }
+
+    /// Unrelated objects report equal ids, which only their scopes tell apart.
+    pub fn with_scoped_ids(mut self) -> Self {
+        (self.level, self.raised_at) = (NEWEST, None);
+        for kind in self.kinds.iter_mut().filter(|kind| !kind.derived) {
+            // An id from an operator has no scope, so no lost call may be left to an operator.
+            (kind.scoped_ids, kind.names, kind.looks) = (true, false, true);
         }
         self
     }
@@ -255,5 +266,6 @@ fn powers(n: u64, dice: &mut Dice) -> Powers {
         signals: false,
         made_anew: false,
         outlives_engine: false,
+        scoped_ids: false,
     }
 }

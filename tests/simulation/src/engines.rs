@@ -11,7 +11,7 @@ use anneal_statemachine::id::{EngineRef, InstanceId, ResourceId, Text, Token};
 use anneal_statemachine::row::{Action, InstanceRow, Role, RowKey, RowValue};
 
 use super::blueprint::evaluate;
-use super::calls::failure;
+use super::calls::{failure, scope_of};
 use super::coverage::Coverage;
 use super::dice::Dice;
 use super::world::{Answer, Call, Content, Verb, World};
@@ -310,6 +310,7 @@ impl Engine {
             verb,
             instance: row.origin.0,
             key: format!("i{}/{:?}/{key}", row.origin, verb),
+            location: around.world.location(kind, row.origin.0),
             token: running.token.0,
             not_after_ms: running.not_after_ms,
             host: self.host.clone(),
@@ -383,6 +384,7 @@ impl Engine {
             token: running.token,
             engine,
             result,
+            id_scope: running.call.as_ref().map(scope_of).unwrap_or_default(),
         };
         running.stage = Stage::Told(Box::new(report.clone()));
         StepResult {

@@ -172,7 +172,12 @@ fn names_are_unique(now: &Reference) -> Result<(), Broken> {
         let Some(physical) = &row.physical_id else {
             continue;
         };
-        let name = (type_of(now, row), row.host.clone(), physical.clone());
+        let name = (
+            type_of(now, row),
+            row.host.clone(),
+            row.id_scope,
+            physical.clone(),
+        );
         if let Some(other) = held.insert(name.clone(), *id) {
             return broken(
                 "names are unique",

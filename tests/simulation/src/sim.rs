@@ -517,6 +517,7 @@ impl Sim {
         });
         if let (Answer::Present(id, _), Verb::Create, true) = (&answer, call.verb, told) {
             self.letters.push(ReportItem {
+                id_scope: super::calls::scope_of(&call),
                 instance: InstanceId(call.instance),
                 token: Token(call.token),
                 engine: EngineRef {

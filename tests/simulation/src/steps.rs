@@ -368,7 +368,7 @@ impl Sim {
                 self.letters.remove(at);
             }
             if let Some(physical) = letter.result.physical_id() {
-                self.world.tell(physical);
+                self.world.tell(letter.id_scope.scope.location, physical);
             }
             items.push(letter);
         }

@@ -215,6 +215,7 @@ impl Sim {
             o.kind == kind
                 && o.physical == physical
                 && o.host.as_deref() == row.host.as_deref()
+                && self.world.location(kind, o.tag) == row.id_scope.location
                 && (!self.world.kinds[kind].names || o.tag == row.origin.0)
         });
         match object {

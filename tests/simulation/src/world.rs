@@ -29,6 +29,8 @@ pub struct Powers {
     pub made_anew: bool,
     /// Its calls are carried out to their end, however long that takes and whoever is lost meanwhile, and only their host tells.
     pub outlives_engine: bool,
+    /// Every instance has a service of its own that counts ids from 1, so most ids are equal.
+    pub scoped_ids: bool,
 }
 
 /// The properties of an object, evaluated.
@@ -89,6 +91,8 @@ pub struct Call {
     pub verb: Verb,
     /// The instance that it is about.
     pub instance: u64,
+    /// The service that issues its ids; see [`World::location`].
+    pub location: u64,
     /// Idempotency key.
     pub key: String,
     /// Fencing token.
@@ -146,8 +150,8 @@ pub struct World {
     bereaved: BTreeSet<u64>,
     /// Instances of calls that outlived their time: a second creation is not the state machine's wrong.
     overrun: BTreeSet<u64>,
-    /// Physical ids that a report has named.
-    told: BTreeSet<String>,
+    /// Physical ids that a report has named, each with the location of its scope.
+    told: BTreeSet<(u64, String)>,
     /// Instances whose deletion out of order is agreed: `delete_first`.
     pub may_go_first: BTreeSet<u64>,
     /// Instances that have to be gone before one that may go first.
@@ -229,7 +233,14 @@ impl World {
             }
             return self.make(call, host, name, content, now_ms);
         }
-        let physical = format!("{}-{}", powers.name, self.next_serial);
+        let number = match powers.scoped_ids {
+            true => self
+                .creations
+                .get(&call.instance)
+                .map_or(1, |made| made + 1),
+            false => self.next_serial,
+        };
+        let physical = format!("{}-{number}", powers.name);
         self.make(call, host, physical, content, now_ms)
     }
 
@@ -450,6 +461,10 @@ impl World {
     /// The object that a call names, if this provider lets the call touch it.
     fn find_own(&self, powers: &Powers, call: &Call) -> Option<u64> {
         let physical = call.physical.as_ref()?;
+        if powers.scoped_ids {
+            let mut own = self.objects_of(call.instance);
+            return own.find(|(_, o)| o.physical == *physical).map(|it| it.0);
+        }
         let host = powers.host_bound.then_some(call.host.as_str());
         let (serial, object) = self.find_physical(call.kind, host, physical)?;
         (!powers.names || object.tag == call.instance).then_some(serial)
@@ -498,14 +513,26 @@ impl World {
     }
 
     /// A report names an object.
-    pub fn tell(&mut self, physical: &str) {
-        self.told.insert(physical.to_owned());
+    pub fn tell(&mut self, location: u64, physical: &str) {
+        self.told.insert((location, physical.to_owned()));
+    }
+
+    /// The service that issues the ids of an instance; 0 if the whole kind shares one.
+    pub fn location(&self, kind: usize, instance: u64) -> u64 {
+        match self.kinds[kind].scoped_ids {
+            true => instance,
+            false => 0,
+        }
     }
 
     /// Made beside another by a call that outlived its time or was followed by one that did, and its caller never
     /// heard of it. Without fences an effect is promised at least once, and what nobody can name nobody can remove.
     pub fn is_surplus(&self, object: &Object) -> bool {
-        self.overrun.contains(&object.tag) && !self.told.contains(&object.physical)
+        let id = (
+            self.location(object.kind, object.tag),
+            object.physical.clone(),
+        );
+        self.overrun.contains(&object.tag) && !self.told.contains(&id)
     }
 
     /// An instance is no longer known: nothing it left behind stands in the way of a deletion.

@@ -1,7 +1,7 @@
 //! Starting an action that may start: the assignment, the effect and its key, what the instance
 //! requires meanwhile.
 
-use crate::command::AssignItem;
+use crate::command::{AssignItem, IdScope};
 use crate::context::ApplyContext;
 use crate::digest::Digest;
 use crate::event::EventKind;
@@ -77,6 +77,7 @@ impl ApplyContext<'_> {
             traits: self.state.resource(resource).traits(),
             host: None,
             physical_id: None,
+            id_scope: IdScope::default(),
             definition,
             fingerprint: None,
             outputs: Box::default(),

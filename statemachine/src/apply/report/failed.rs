@@ -115,7 +115,7 @@ impl ApplyContext<'_> {
     ) {
         let counts = self.still_the_goal(id, assignment);
         let owner = self.state.instance(id).row.resource;
-        let holder = physical_id.and_then(|physical_id| self.other_holder(id, &physical_id));
+        let holder = physical_id.and_then(|physical_id| self.holder_in_the_way(id, &physical_id));
         self.edit(id, |row| row.assignment = None);
         self.create_left_nothing(id);
         if counts {

@@ -34,6 +34,7 @@ impl ApplyContext<'_> {
             self.add_find(id, physical_id, is_certain(&result));
             return Judgement::IdKept;
         }
+        self.set_id_scope(id, self.reported.scope);
         self.set_physical_id(id, Some(physical_id));
         let effect = self.doubt(self.state.instance(id).row.definition);
         self.edit(id, |row| {
@@ -66,6 +67,7 @@ impl ApplyContext<'_> {
         let row = &self.state.instance(beside).row;
         let find = InstanceRow {
             seen_present: certain,
+            id_scope: self.scope_of(beside),
             effect: Some(self.doubt(row.definition)),
             ..found(row.resource, row.origin, row, physical_id, self.index)
         };
@@ -116,7 +118,12 @@ impl ApplyContext<'_> {
         }
         let host = tombstone.host.as_deref();
         let held = self.holder_of_object(type_name, host, tombstone.traits, &physical_id);
-        if held.is_some() {
+        let scope = self.reported.scope;
+        let in_scope = self
+            .state
+            .held
+            .holders(type_name, host, &physical_id, scope);
+        if held.into_iter().chain(in_scope).next().is_some() {
             return Judgement::Late;
         }
         let stack = self.stack_of_find(&tombstone);
@@ -129,6 +136,7 @@ impl ApplyContext<'_> {
         };
         let find = InstanceRow {
             seen_present: is_certain(&result),
+            id_scope: scope,
             effect: Some(self.doubt(tombstone.definition)),
             ..found(resource, id, &template, physical_id.clone(), self.index)
         };
@@ -228,6 +236,7 @@ fn blank(resource: ResourceId, origin: InstanceId) -> InstanceRow {
         traits: Default::default(),
         host: None,
         physical_id: None,
+        id_scope: Default::default(),
         definition: Default::default(),
         fingerprint: None,
         outputs: Box::default(),

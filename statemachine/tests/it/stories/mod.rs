@@ -4,6 +4,7 @@
 //! `BLESS=1 make test CRATE=statemachine ONLY=stories::` writes them anew.
 
 mod access;
+mod scope;
 mod script;
 mod teller;
 

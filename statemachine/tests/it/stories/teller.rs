@@ -1,8 +1,8 @@
 //! Tells a story to a state machine, line by line, and writes down what it says. After every entry the
 //! state is loaded anew from its rows, so that each story is also a proof of law 3.
 
-use super::access;
 use super::script::{TYPES, difference, milliseconds};
+use super::{access, scope};
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{
     ActionResult, AssignItem, AssignWork, Change, ChangeStack, Command, CommandKind, Done,
@@ -151,6 +151,7 @@ impl Teller {
             "create_token" => access::create_token(self, words[1], &words[2..]),
             "revoke_token" => access::revoke_token(self, words[1]),
             "revoke_certificate" => access::revoke_certificate(self, words[1], &words[2..]),
+            "co_owner" => scope::co_owner(&self.machine, words[1]),
             "access" => access::show(&self.machine),
             other => panic!("no story knows the word {other}"),
         }
@@ -357,13 +358,15 @@ impl Teller {
     fn report(&mut self, action: &str, name: &str, result: &[&str]) -> Vec<String> {
         let view = self.given.get(&(name.to_owned(), action.to_owned()));
         let view = view.expect("it was given").clone();
-        let result = self.result(&view, result);
+        let (result, id_scope) = scope::split(result);
+        let result = self.result(&view, &result);
         self.apply(CommandKind::Report {
             items: vec![ReportItem {
                 instance: view.instance,
                 token: view.token,
                 engine: view.engine,
                 result,
+                id_scope,
             }],
         })
     }

@@ -1,0 +1,48 @@
+//! Where the id that a command prints is unique.
+//!
+//! The id is free text, so two commands that print `42` usually mean different objects. They mean
+//! the same object if `delete` would run with the same inputs for both.
+
+use serde_json::json;
+
+use super::told::Told;
+use crate::identity::{IdScope, IdScopeRequest};
+
+impl Told {
+    pub(super) fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
+        // Without `delete`, only `adopt` can harm the object of another resource.
+        let adopts_by = self.read.as_ref().filter(|_| self.adopt);
+        let Some(program) = self.delete.as_ref().or(adopts_by) else {
+            return IdScope::Instance;
+        };
+        let uses = |variable: &str| program.iter().any(|word| mentions(word, variable));
+        if uses("ANNEAL_INSTANCE_ID") {
+            return IdScope::Instance;
+        }
+        let (used, other): (Vec<_>, Vec<_>) =
+            self.environment.iter().partition(|(name, _)| uses(name));
+        let location = json!([
+            program,
+            used,
+            uses("ANNEAL_STACK").then_some(request.stack),
+            uses("ANNEAL_RESOURCE").then_some(request.resource),
+            request
+                .instance
+                .attributes
+                .filter(|_| uses("ANNEAL_ATTRIBUTES")),
+        ]);
+        // The programs that `delete` starts may read any variable, such as PGHOST.
+        let account = json!([other, self.working_directory]);
+        let (location, account) = (location.to_string(), account.to_string());
+        match self.adopt {
+            true => IdScope::Exclusive { location, account },
+            false => IdScope::Shared { location, account },
+        }
+    }
+}
+
+/// Whether `script` contains the name of `variable` as a whole word.
+fn mentions(script: &str, variable: &str) -> bool {
+    let mut words = script.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+    words.any(|word| word == variable)
+}

@@ -1,0 +1,56 @@
+//! Where the id of an `Anneal::Http` object is unique: at the URL that addresses the object, and for
+//! the account that the headers select.
+
+use reqwest::Url;
+use serde_json::json;
+
+use super::told::{Action, Told};
+use super::whose::names_us;
+use crate::identity::IdScope;
+
+/// Headers that never select an account.
+const TRANSPORT_HEADERS: [&str; 4] = ["accept", "accept-encoding", "content-type", "user-agent"];
+
+impl Told {
+    pub(super) fn id_scope(&self) -> IdScope {
+        let action = self.addressing_action();
+        let Some(action) = action.filter(|action| !names_us(&action.path)) else {
+            return IdScope::Instance;
+        };
+        let url = format!("{}{}", self.url, action.path);
+        let (location, user) = match Url::parse(&url) {
+            Ok(mut url) => {
+                let user = url.username().to_owned();
+                // These fail only for a URL that cannot contain credentials.
+                let _ = (url.set_username(""), url.set_password(None));
+                (url.as_str().trim_end_matches('/').to_owned(), user)
+            }
+            Err(_) => (url, String::new()),
+        };
+        let mut headers: Vec<(String, &str)> = (self.headers.iter().chain(&action.headers))
+            .map(|(name, value)| (name.to_ascii_lowercase(), value.as_str()))
+            .filter(|(name, _)| !TRANSPORT_HEADERS.contains(&name.as_str()))
+            .collect();
+        headers.sort();
+        // `adopt` takes any object that it can see, so other credentials prove nothing.
+        let account = match self.adopt || (headers.is_empty() && user.is_empty()) {
+            true => String::new(),
+            false => json!([user, headers]).to_string(),
+        };
+        IdScope::Exclusive { location, account }
+    }
+
+    /// The request whose URL names the object. `None` if the resource owns no object that a later
+    /// request could reach: the resource only reads, or only sends a POST.
+    fn addressing_action(&self) -> Option<&Action> {
+        let create = self.create.as_ref()?;
+        let later = || {
+            [&self.read, &self.delete, &self.update]
+                .into_iter()
+                .flatten()
+        };
+        let by_id = later().find(|action| action.needs_id());
+        let put = Some(create).filter(|create| create.method == "PUT");
+        by_id.or(put).or_else(|| later().next())
+    }
+}

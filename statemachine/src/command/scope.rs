@@ -1,0 +1,51 @@
+//! The scope within which a physical id is unique. Engines compute scopes; the state machine only
+//! compares them.
+
+use crate::id::InstanceId;
+
+/// Where a physical id names a single object. Two instances of one type and host that have equal
+/// ids refer to the same object only if their scopes [overlap](Self::overlaps).
+///
+/// The default scope covers the whole type. Instances stored below
+/// [`Feature::IdsAreScoped`](crate::level::Feature::IdsAreScoped) have the default scope.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct IdScope {
+    /// Digest of the place that issues the ids, such as a REST collection. Zero matches any place.
+    pub location: u64,
+    /// Digest of the account within the location. Zero matches any account.
+    pub account: u64,
+}
+
+impl IdScope {
+    /// Whether the scope is narrower than the whole type.
+    pub fn is_scoped(self) -> bool {
+        self.location != 0
+    }
+
+    /// Whether equal ids in the two scopes must be taken to name the same object.
+    pub fn overlaps(self, other: IdScope) -> bool {
+        let matches = |one: u64, other: u64| one == 0 || other == 0 || one == other;
+        !self.is_scoped()
+            || !other.is_scoped()
+            || (self.location == other.location && matches(self.account, other.account))
+    }
+
+    /// The same location, for every account.
+    #[must_use]
+    pub fn in_any_account(self) -> IdScope {
+        IdScope { account: 0, ..self }
+    }
+}
+
+/// The scope of the physical id in a report.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReportedScope {
+    /// The scope of the reporting instance. The default leaves the stored scope unchanged.
+    pub scope: IdScope,
+    /// An equal id in the same scope is not a conflict: both instances are kept, and only the last
+    /// one deletes the object.
+    pub shared: bool,
+    /// An instance that holds an equal id and was stored without a scope, with the scope that the
+    /// engine computed from that instance's properties.
+    pub unscoped_holder: Option<(InstanceId, IdScope)>,
+}

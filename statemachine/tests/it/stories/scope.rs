@@ -1,0 +1,45 @@
+//! Story words for the scope of a physical id.
+//!
+//! A report may end with `in=LOCATION` or `in=LOCATION.ACCOUNT` (numbers), with `shared`, and with
+//! `holder=INSTANCE:LOCATION`, the scope that the engine computed for an unscoped holder.
+
+use anneal_statemachine::StateMachine;
+use anneal_statemachine::command::{IdScope, ReportedScope};
+use anneal_statemachine::id::InstanceId;
+
+fn number(text: &str) -> u64 {
+    text.parse().expect("a number")
+}
+
+fn scope(text: &str) -> IdScope {
+    let (location, account) = text.split_once('.').unwrap_or((text, "0"));
+    IdScope {
+        location: number(location),
+        account: number(account),
+    }
+}
+
+/// Separates the words of a result from the words of its scope.
+pub(crate) fn split<'a>(words: &[&'a str]) -> (Vec<&'a str>, ReportedScope) {
+    let (mut result, mut reported) = (Vec::new(), ReportedScope::default());
+    for word in words {
+        match word.split_once('=') {
+            Some(("in", text)) => reported.scope = scope(text),
+            Some(("holder", text)) => {
+                let (holder, text) = text.split_once(':').expect("INSTANCE:LOCATION");
+                reported.unscoped_holder = Some((InstanceId(number(holder)), scope(text)));
+            }
+            None if *word == "shared" => reported.shared = true,
+            _ => result.push(*word),
+        }
+    }
+    (result, reported)
+}
+
+/// `co_owner INSTANCE`: whether an engine may call the provider to delete the instance's object.
+pub(crate) fn co_owner(machine: &StateMachine, instance: &str) -> Vec<String> {
+    vec![match machine.co_owner(InstanceId(number(instance))) {
+        Some(other) => format!("instance {other} still uses the object"),
+        None => "no other instance uses the object".to_owned(),
+    }]
+}

@@ -1,0 +1,190 @@
+//! Equal physical ids: unrelated objects coexist, and no resource takes or deletes another's object.
+
+use std::{fs, os::unix::fs::symlink, path::Path};
+
+use anneal_tests::{Anneal, Cluster, PATIENCE, eventually};
+use serde_json::{Value, json};
+
+use crate::rest_service::{RestService, template, write_template};
+
+fn up(cluster: &Cluster, stack: &str, resources: Value) {
+    let file = write_template(cluster, stack, &resources);
+    cluster.anneal().ok(&["up", stack, "-f", &file]);
+}
+
+/// Submits a stack, and waits for an event that contains `reason`.
+fn is_refused(cluster: &Cluster, stack: &str, resources: Value, reason: &str) {
+    let file = write_template(cluster, stack, &resources);
+    let anneal = cluster.anneal();
+    anneal.ok(&["stack", "create", stack, "-f", &file]);
+    eventually("the create is refused", PATIENCE, || {
+        let events = anneal.ok(&["stack", "events", stack]).out;
+        events.contains(reason).then_some(()).ok_or(events)
+    });
+}
+
+fn delete(cluster: &Cluster, stack: &str) {
+    cluster.anneal().ok(&["stack", "delete", stack, "--wait"]);
+}
+
+fn read(path: &Path) -> String {
+    fs::read_to_string(path).unwrap_or_default()
+}
+
+/// A command that appends to `file`, prints the id 42, and removes `file` on delete.
+fn command(file: &str, environment: Value) -> Value {
+    let create = format!(r#"echo created >> {file}; echo '{{"id": "42"}}'"#);
+    let properties =
+        json!({"create": create, "delete": format!("rm {file}"), "environment": environment});
+    json!({"type": "Anneal::Command", "properties": properties})
+}
+
+fn file(path: &Path, content: &str) -> Value {
+    let properties = json!({"path": path, "content": content, "overwrite": true});
+    json!({"file": {"type": "Anneal::File", "properties": properties}})
+}
+
+#[test]
+fn services_collections_and_tenants_that_count_from_one_do_not_collide() {
+    let (cluster, one, two) = (
+        Cluster::start(1, &[]),
+        RestService::start(),
+        RestService::start(),
+    );
+    let tenant = |name: &str| json!({"headers": {"X-Tenant": name}});
+    let resources = json!({
+        "a": one.resource("users", "a", json!({})),
+        "b": one.resource("groups", "b", json!({})),
+        "c": two.resource("users", "c", tenant("north")),
+        "d": two.resource("users", "d", tenant("south")),
+    });
+    up(&cluster, "all", resources);
+    assert_eq!([one.names(), two.names()], [["a", "b"], ["c", "d"]]);
+    for name in ["a", "b", "c", "d"] {
+        let shown = cluster.anneal().json(&["resource", "show", "all", name]);
+        assert_eq!(shown.expect("the resource")["physical_id"], "1");
+    }
+    delete(&cluster, "all");
+    assert!(one.names().is_empty() && two.names().is_empty());
+}
+
+#[test]
+fn two_resources_may_read_the_same_url() {
+    let (cluster, service) = (Cluster::start(1, &[]), RestService::start());
+    let reads = json!({"create": null, "delete": null, "body": null, "read": {}});
+    let reader = service.resource("users", "", reads);
+    up(&cluster, "readers", json!({"a": reader, "b": reader}));
+}
+
+#[test]
+fn the_same_object_at_the_same_url_is_still_a_conflict() {
+    let (cluster, service) = (Cluster::start(1, &[]), RestService::start());
+    let fixed = service.resource("users", "", json!({"body": {"name": "fixed", "id": 7}}));
+    up(&cluster, "owner", json!({"user": fixed}));
+    is_refused(
+        &cluster,
+        "second",
+        json!({"user": fixed}),
+        "its id 7 is held",
+    );
+    delete(&cluster, "second");
+    assert_eq!(service.names(), ["fixed"]);
+}
+
+#[test]
+fn adopt_does_not_overwrite_the_url_of_a_live_stack() {
+    let (cluster, service) = (Cluster::start(1, &[]), RestService::start());
+    let page = |name| {
+        let put = json!({"create": {"method": "PUT"}, "read": {}, "delete": {}, "adopt": true});
+        json!({"page": service.resource("pages/home", name, put)})
+    };
+    up(&cluster, "owner", page("first"));
+    is_refused(&cluster, "second", page("second"), "of stack owner");
+    assert_eq!(service.names(), ["first"]);
+}
+
+#[test]
+fn commands_that_print_the_same_id_are_each_created_and_deleted_once() {
+    let cluster = Cluster::start(1, &[]);
+    let at = |name: &str| cluster.dir().join(name);
+    let by_name = format!("{}/$ANNEAL_RESOURCE", cluster.dir().display());
+    let resources = json!({
+        "a": command("$OUT", json!({"OUT": at("a")})),
+        "b": command("$OUT", json!({"OUT": at("b")})),
+        "c": command(&by_name, json!({})),
+        "d": command(&by_name, json!({})),
+    });
+    up(&cluster, "rows", resources);
+    let files = ["a", "b", "c", "d"].map(at);
+    assert_eq!(files.clone().map(|file| read(&file)), ["created\n"; 4]);
+    delete(&cluster, "rows");
+    assert!(files.iter().all(|file| !file.exists()));
+}
+
+#[test]
+fn an_object_of_two_identical_commands_is_deleted_with_the_last() {
+    let cluster = Cluster::start(1, &[]);
+    let path = cluster.dir().join("shared");
+    let row = command("$OUT", json!({"OUT": path}));
+    up(&cluster, "one", json!({"row": row}));
+    up(&cluster, "two", json!({"row": row}));
+    delete(&cluster, "one");
+    assert!(path.exists());
+    // Renaming without `moved` creates the new resource, and then deletes the old one.
+    up(&cluster, "two", json!({"renamed": row}));
+    assert!(path.exists());
+    delete(&cluster, "two");
+    assert!(!path.exists());
+}
+
+#[test]
+fn overwrite_takes_a_file_only_after_its_stack_has_given_it_up() {
+    let cluster = Cluster::start(1, &[]);
+    let (real, link) = (cluster.dir().join("real"), cluster.dir().join("link"));
+    fs::create_dir(&real).expect("a directory");
+    symlink(&real, &link).expect("a link");
+    let path = real.join("config");
+    up(&cluster, "owner", file(&path, "first"));
+    for (stack, path) in [("direct", &path), ("linked", &link.join("config"))] {
+        is_refused(&cluster, stack, file(path, stack), "of stack owner");
+        delete(&cluster, stack);
+        assert_eq!(read(path), "first");
+    }
+    cluster.anneal().ok(&["stack", "abandon", "owner"]);
+    up(&cluster, "heir", file(&path, "second"));
+    assert_eq!(read(&path), "second");
+}
+
+#[test]
+fn adopt_does_not_take_the_directory_of_a_live_stack() {
+    let cluster = Cluster::start(1, &[]);
+    let path = cluster.dir().join("data");
+    let properties = json!({"path": path, "adopt": true, "force": true});
+    let directory = json!({"data": {"type": "Anneal::Directory", "properties": properties}});
+    up(&cluster, "owner", directory.clone());
+    is_refused(&cluster, "second", directory, "of stack owner");
+    delete(&cluster, "second");
+    assert!(path.exists());
+}
+
+#[test]
+fn overwrite_spares_the_file_of_another_local_cluster_while_its_state_exists() {
+    let root = tempfile::tempdir().expect("a directory");
+    let path = root.path().join("config");
+    let host_dir = root.path().join("host").display().to_string();
+    let up_in = |project: &str| {
+        let dir = root.path().join(project);
+        fs::create_dir_all(&dir).expect("a directory");
+        fs::write(dir.join("t.json"), template(&file(&path, project))).expect("a template");
+        let host = vec![("ANNEAL_HOST_DIR".to_owned(), host_dir.clone())];
+        let anneal = Anneal::in_dir(&dir).showing(host);
+        anneal.run(&["up", "site", "-f", "t.json"])
+    };
+    assert_eq!(up_in("one").code, 0);
+    let refused = up_in("two");
+    assert!(refused.out.contains("one/.anneal"), "{refused:?}");
+    assert_eq!(read(&path), "one");
+    fs::remove_dir_all(root.path().join("one")).expect("it exists");
+    assert_eq!(up_in("three").code, 0);
+    assert_eq!(read(&path), "three");
+}

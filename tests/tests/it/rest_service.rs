@@ -1,0 +1,124 @@
+//! A fake REST service on loopback, and helpers for the tests that declare its objects.
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    sync::{Arc, Mutex},
+};
+
+use anneal_tests::Cluster;
+use axum::{
+    Router,
+    extract::State,
+    http::{HeaderMap, Method, StatusCode, Uri},
+    routing::any,
+};
+use serde_json::{Value, json};
+use tokio::{net::TcpListener, runtime::Runtime};
+
+/// Objects by tenant (the `X-Tenant` header) and path.
+type Objects = Arc<Mutex<BTreeMap<(String, String), Value>>>;
+
+/// Counts ids from 1 in each collection of each tenant. A POST with an `id` writes that object.
+pub(crate) struct RestService {
+    pub(crate) url: String,
+    objects: Objects,
+    _runtime: Runtime,
+}
+
+impl RestService {
+    pub(crate) fn start() -> Self {
+        let runtime = Runtime::new().expect("a runtime");
+        let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0"));
+        let listener = listener.expect("a free port");
+        let url = format!("http://{}", listener.local_addr().expect("an address"));
+        let objects = Objects::default();
+        let router = Router::new().fallback(any(respond));
+        let router = router.with_state(Arc::clone(&objects));
+        runtime.spawn(async { axum::serve(listener, router).await });
+        Self {
+            url,
+            objects,
+            _runtime: runtime,
+        }
+    }
+
+    /// The `name` fields of all objects, sorted.
+    pub(crate) fn names(&self) -> Vec<String> {
+        let objects = self.objects.lock().expect("no holder panics");
+        let name = |object: &Value| object["name"].as_str().unwrap_or_default().to_owned();
+        let mut names: Vec<String> = objects.values().map(name).collect();
+        names.sort();
+        names
+    }
+
+    /// An `Anneal::Http` in a collection. `more` overrides properties; null removes one.
+    pub(crate) fn resource(&self, collection: &str, name: &str, more: Value) -> Value {
+        let mut properties = json!({
+            "url": format!("{}/{collection}", self.url),
+            "body": {"name": name},
+            "create": {},
+            "read": {"path": "/{id}"},
+            "delete": {"path": "/{id}"},
+        });
+        let all = properties.as_object_mut().expect("a map");
+        all.extend(more.as_object().expect("a map").clone());
+        all.retain(|_, value| !value.is_null());
+        json!({"type": "Anneal::Http", "properties": properties})
+    }
+}
+
+async fn respond(
+    State(objects): State<Objects>,
+    method: Method,
+    uri: Uri,
+    headers: HeaderMap,
+    body: String,
+) -> (StatusCode, String) {
+    let mut objects = objects.lock().expect("no holder panics");
+    let tenant = headers.get("x-tenant").and_then(|it| it.to_str().ok());
+    let (tenant, path) = (tenant.unwrap_or_default().to_owned(), uri.path().to_owned());
+    let mut body: Value = serde_json::from_str(&body).unwrap_or_default();
+    let listed = objects.iter().filter(|((owner, at), _)| {
+        *owner == tenant && at.rsplit_once('/').is_some_and(|it| it.0 == path)
+    });
+    let mut listed: Vec<Value> = listed.map(|(_, object)| object.clone()).collect();
+    let found = match method.as_str() {
+        "POST" => {
+            if body["id"].is_null() {
+                let last = listed.iter().filter_map(|it| it["id"].as_u64()).max();
+                body["id"] = (last.unwrap_or(0) + 1).into();
+            }
+            objects.insert((tenant, format!("{path}/{}", body["id"])), body.clone());
+            Some(body)
+        }
+        "PUT" => {
+            objects.insert((tenant, path), body.clone());
+            Some(body)
+        }
+        "DELETE" => objects.remove(&(tenant, path)),
+        _ if path.matches('/').count() == 1 => {
+            if let Some((field, value)) = uri.query().and_then(|query| query.split_once('=')) {
+                listed.retain(|object| object[field] == value);
+            }
+            Some(listed.into())
+        }
+        _ => objects.get(&(tenant, path)).cloned(),
+    };
+    match found {
+        Some(object) => (StatusCode::OK, object.to_string()),
+        None => (StatusCode::NOT_FOUND, String::new()),
+    }
+}
+
+/// The text of a template with these resources.
+pub(crate) fn template(resources: &Value) -> String {
+    json!({"heat_template_version": "2021-04-16", "resources": resources}).to_string()
+}
+
+/// Writes a stack's template into the cluster's directory, and returns the file's name.
+pub(crate) fn write_template(cluster: &Cluster, stack: &str, resources: &Value) -> String {
+    let file = format!("{stack}.json");
+    fs::write(cluster.dir().join(&file), template(resources)).expect("a template");
+    file
+}
