@@ -3,6 +3,7 @@
 //! Every member has all of it, so any makes them. Knows nothing of who asks. How a cluster begins with one: `member/anew.rs`.
 
 mod file;
+mod key;
 mod names;
 mod schedule;
 
@@ -14,6 +15,8 @@ use std::{
 use anneal_proto::backup::v1::Head;
 
 pub(crate) use file::Reading;
+pub use key::MissingKey;
+pub(crate) use key::open_keys;
 pub use names::stack_names;
 pub use schedule::Backups;
 pub(crate) use schedule::{age, run};
@@ -34,6 +37,7 @@ pub(crate) fn write(replica: &Replica, data_dir: &Path, out: &mut impl Write) ->
         true => std::fs::read(data_dir.join("KEYS"))?,
         false => Vec::new(),
     };
+    let key_id = replica.checkpoints().seals().master_id();
     let members = position.membership.nodes();
     let head = Head {
         cluster_id: replica.addressee().cluster_id.clone(),
@@ -47,6 +51,7 @@ pub(crate) fn write(replica: &Replica, data_dir: &Path, out: &mut impl Write) ->
         stack_names,
         sealed_names: sealed_names.into(),
         keys: keys.into(),
+        key_id: key_id.filter(|_| is_sealed).unwrap_or_default(),
     };
     file::write(out, head.clone(), rows.path())?;
     Ok(head)

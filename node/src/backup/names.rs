@@ -4,12 +4,11 @@
 use std::{io, path::Path};
 
 use anneal_proto::backup::v1::{Head, StackNames};
-use anneal_seal::Seals;
 use anneal_statemachine::StateMachine;
 use prost::Message;
 
 use crate::{
-    member::{KeyError, KeySource, MemberError, read_keys},
+    member::{KeyError, KeySource, MemberError},
     replica::Replica,
 };
 
@@ -45,8 +44,7 @@ pub async fn stack_names(
     let Some(key) = key else {
         return Ok(None);
     };
-    let masters = read_keys(key).await?;
-    let seals = Seals::of_copy(&head.keys, backup, &masters).map_err(KeyError::from)?;
+    let seals = super::open_keys(backup, head, Some(key)).await?;
     let names = seals.unseal(PLACE, head.sealed_names.to_vec());
     let names = StackNames::decode(names.map_err(KeyError::from)?.as_slice());
     Ok(Some(names.map_err(io::Error::other)?.names))

@@ -12,8 +12,8 @@ use std::{
 };
 
 use anneal_proto::log::v1::{Identity, Standing};
-use anneal_seal::KeyError as SealError;
 use anneal_statemachine::{
+    access::Token,
     command::{Command, CommandKind, Stamp},
     id::RequestId,
     level::NEWEST,
@@ -21,12 +21,12 @@ use anneal_statemachine::{
 use openraft::storage::RaftLogStorage;
 
 use super::{
-    Config, Encryption, KeyError, MemberError, config, identity::FOUNDER, meet::where_it_works,
-    open_files,
+    Config, Encryption, MemberError, config, credentials::KeptCredentials, identity::FOUNDER,
+    meet::where_it_works, open_files,
 };
 use crate::{
     access::caller::now_ms,
-    backup::Reading,
+    backup::{Reading, open_keys},
     cluster_id, codec,
     network::Channels,
     replica::{
@@ -75,6 +75,9 @@ pub enum AnewError {
          member as always instead"
     )]
     Works(String),
+    /// The operator asked to keep a token that the backup does not contain.
+    #[error("the backup contains no token with the id {0}: check the value of --keep-token")]
+    UnknownToken(String),
     /// No member has used it.
     #[error("{0} holds no member's files")]
     NoMember(String),
@@ -97,14 +100,24 @@ pub struct Begun {
     pub missing: u64,
     /// Where the member's files of before are.
     pub before: Option<PathBuf>,
+    /// Tokens of the previous cluster that the new cluster does not accept.
+    pub revoked_tokens: Vec<Token>,
+    /// Tokens of the previous cluster that stay valid.
+    pub kept_tokens: Vec<Token>,
 }
 
 /// Puts the state of a backup into a data directory, for the first member of a new cluster. `config` says which directory, where that
-/// member will be reached, and where its key comes from.
+/// member will be reached, and where its key comes from. Tokens and certificates of the previous cluster are revoked,
+/// except those in `kept`.
 ///
 /// # Errors
 /// If the directory is in use, or the backup can't be used; then nothing is there.
-pub async fn restore(backup: &Path, config: &Config, by: &str) -> Result<Begun, MemberError> {
+pub async fn restore(
+    backup: &Path,
+    config: &Config,
+    kept: &KeptCredentials,
+    by: &str,
+) -> Result<Begun, MemberError> {
     let target = &config.data_dir;
     refuse_used(target)?;
     let place = Place::beside(target)?;
@@ -123,22 +136,19 @@ pub async fn restore(backup: &Path, config: &Config, by: &str) -> Result<Begun, 
         source,
     })?;
     if !head.keys.is_empty() {
+        open_keys(backup, &head, config.encryption.as_ref()).await?;
         place.put(KEYS, &head.keys)?;
     }
     let asked = noted(by, "restore", backup.display().to_string());
-    let begun = begin(&place, config, &head.cluster_id, head.members, asked).await;
-    let begun = begun.map_err(|error| match error {
-        // Where it was unpacked to, nobody has heard of.
-        MemberError::Key(KeyError::Unfit(why)) => {
-            let name = || backup.display().to_string();
-            MemberError::Key(KeyError::Unfit(match why {
-                SealError::WrongKey(_) => SealError::WrongKey(name()),
-                SealError::NoKey(_) => SealError::NoKey(name()),
-                other => other,
-            }))
-        }
-        other => other,
-    })?;
+    let begun = begin(
+        &place,
+        config,
+        &head.cluster_id,
+        head.members,
+        (kept, by),
+        asked,
+    )
+    .await?;
     place.becomes(target)?;
     Ok(begun)
 }
@@ -194,7 +204,9 @@ pub async fn recover(config: &Config, by: &str) -> Result<Begun, MemberError> {
     found.close().await;
     let of = format!("from the files of member {}", identity.member_id);
     let asked = noted(by, "recover", of);
-    let mut begun = begin(&place, config, &identity.cluster_id, known, asked).await?;
+    // A survivor has all but the last moments of the log, unlike a backup.
+    let kept = (&KeptCredentials::all(), by);
+    let mut begun = begin(&place, config, &identity.cluster_id, known, kept, asked).await?;
     begun.undecided = last.saturating_sub(decided.map_or(0, |decided| decided.index));
     begun.missing = promised.saturating_sub(last);
 
@@ -244,10 +256,20 @@ async fn begin(
     config: &Config,
     before: &str,
     listened: Vec<String>,
+    (kept, by): (&KeptCredentials, &str),
     asked: CommandKind,
 ) -> Result<Begun, MemberError> {
     let directory = Arc::clone(&place.directory);
     let (mut log, files) = open(&directory, config).await?;
+    let tokens = files.read(|state| state.tokens().cloned().collect());
+    let (kept_tokens, revoked_tokens) = match kept.split(tokens) {
+        Ok(split) => split,
+        Err(error) => {
+            drop(log);
+            files.close().await;
+            return Err(error.into());
+        }
+    };
     let was = files.position();
     let first = was.index() + GAP + rand::random_range(0..GAP);
     let leadership = LeadershipId {
@@ -277,8 +299,10 @@ async fn begin(
         EntryPayload::Membership(members),
         command(CommandKind::FeatureLevel { level: NEWEST }),
         command(CommandKind::BeginAnew),
-        command(asked),
     ];
+    let revocations = kept.revocations(&revoked_tokens, by, wall_ms);
+    let requests = revocations.into_iter().chain([asked]).map(command);
+    let payloads = payloads.into_iter().chain(requests);
     let entries = (first..).zip(payloads).map(|(index, payload)| Entry {
         log_id: LogId::new(leadership, index),
         payload,
@@ -307,6 +331,8 @@ async fn begin(
         index: was.index(),
         stacks: totals.stacks,
         resources: totals.resources,
+        revoked_tokens,
+        kept_tokens,
         ..Begun::default()
     })
 }

@@ -50,6 +50,9 @@ pub enum KeyError {
     /// It is no key, or not the one for what is there.
     #[error("{0} ({flags})", flags = FLAGS)]
     Unfit(SealError),
+    /// A backup was encrypted with a key that was not given.
+    #[error(transparent)]
+    Backup(crate::backup::MissingKey),
     /// The data keys beside the data can't be read or written.
     #[error(transparent)]
     Keys(SealError),

@@ -9,6 +9,7 @@ use anneal_statemachine::{
     command::Difference,
     digest::Digest,
     id::{StackId, Text},
+    row::Observed,
 };
 use anneal_template::{Lookup, evaluate_partial};
 use futures_util::{StreamExt as _, stream};
@@ -48,6 +49,10 @@ pub(crate) struct Found {
     pub(crate) left: HashMap<String, String>,
     /// Why it isn't known whether there is something.
     pub(crate) unsure: HashMap<String, String>,
+    /// Resources for which nothing was found although an object may exist, with the reason.
+    pub(crate) may_duplicate: HashMap<String, String>,
+    /// Resources of an existing stack that will be created without a search.
+    pub(crate) unsearched: Vec<String>,
 }
 
 struct Sought {
@@ -104,8 +109,7 @@ impl Left {
             let configured = configured.and_then(|said| Configured::of(said, &parameters));
             let host = definition.policy.placement.host.as_ref();
             let sought = Sought::of(registry, named, body, values, configured)?;
-            left.sought
-                .extend(sought.map(|it| it.on(host, own_host.as_ref())));
+            left.add(named, sought.map(|it| it.on(host, own_host.as_ref())));
         }
         Ok(left)
     }
@@ -128,7 +132,9 @@ impl Left {
         let mut left = Self::default();
         let mut after = None;
         loop {
-            let (seen, page) = replica.read(|state| waiting_after(state, stack, after.as_ref()));
+            let unsearched = &mut left.found.unsearched;
+            let (seen, page) =
+                replica.read(|state| waiting_after(state, stack, after.as_ref(), unsearched));
             for (name, definition, host) in page {
                 if !left.has_room_for(&name) {
                     continue;
@@ -140,8 +146,8 @@ impl Left {
                 let configured = Configured::read(&rows.newest(), schema, body, parameters);
                 let configured = configured.map_err(Refused::storage)?;
                 let sought = Sought::of(registry, named, body, &values, configured)?;
-                left.sought
-                    .extend(sought.map(|it| it.on(host.as_ref(), own_host.as_ref())));
+                let sought = sought.map(|it| it.on(host.as_ref(), own_host.as_ref()));
+                left.add(named, sought);
             }
             match seen {
                 None => return Ok(left),
@@ -153,7 +159,20 @@ impl Left {
     pub(super) fn and(mut self, others: Self) -> Self {
         self.sought.extend(others.sought);
         self.found.unsure.extend(others.found.unsure);
+        self.found.may_duplicate.extend(others.found.may_duplicate);
         self
+    }
+
+    /// Adds a resource to search for. `sought` is `None` if this member has no provider of the type,
+    /// which is the case for the types of workers.
+    fn add(&mut self, (name, type_name): (&str, &str), sought: Option<Sought>) {
+        let risk = match &sought {
+            Some(sought) => (sought.provider).duplicate_risk(type_name, &sought.properties),
+            None => Some(format!("objects of {type_name} cannot be searched for")),
+        };
+        let risk = risk.map(|why| (name.to_owned(), why));
+        self.found.may_duplicate.extend(risk);
+        self.sought.extend(sought);
     }
 
     /// Whether one more is looked for.
@@ -184,7 +203,10 @@ impl Left {
             found.unsure.remove(&name);
             match answer {
                 Ok(None) => {}
-                Ok(Some(id)) => drop(found.left.insert(name, id)),
+                Ok(Some(id)) => {
+                    found.may_duplicate.remove(&name);
+                    found.left.insert(name, id);
+                }
                 Err(why) => drop(found.unsure.insert(name, why)),
             }
         }
@@ -198,9 +220,6 @@ impl Left {
         stack: &str,
         resources: &mut [v1::PreviewResource],
     ) {
-        if self.sought.is_empty() && self.found.unsure.is_empty() {
-            return;
-        }
         let found = self.find(replica, stack).await;
         for resource in resources {
             if let Some(id) = found.left.get(&resource.name) {
@@ -208,6 +227,8 @@ impl Left {
                 resource.because = format!("a lost cluster has left it: {id}");
             } else if let Some(why) = found.unsure.get(&resource.name) {
                 resource.because = format!("unless a lost cluster has left it: {why}");
+            } else if let Some(why) = found.may_duplicate.get(&resource.name) {
+                resource.because = format!("may duplicate an object of a lost cluster: {why}");
             }
         }
     }
@@ -233,10 +254,12 @@ pub(crate) async fn left_for(
 type Waiting = (Text, Digest, Option<Text>);
 
 /// Of the next resources after this name, those that take over whatever is left, and the last name; `None`: there are no more.
+/// Adds to `unsearched` the resources that lack an object and take nothing over.
 fn waiting_after(
     state: &StateMachine,
     stack: StackId,
     after: Option<&Text>,
+    unsearched: &mut Vec<String>,
 ) -> (Option<Text>, Vec<Waiting>) {
     let mut last = None;
     let mut waiting = Vec::new();
@@ -244,6 +267,13 @@ fn waiting_after(
     for resource in page.filter_map(|id| state.resource(id)) {
         last = Some(resource.name.clone());
         let definition = resource.desired.and_then(|desired| desired.definition);
+        let has_outside = resource.desired.is_some_and(|it| !it.traits.derived_id);
+        let is_absent = resource
+            .current
+            .is_none_or(|it| it.row.observed == Observed::Absent);
+        if definition.is_some() && has_outside && is_absent && resource.import.is_none() {
+            unsearched.push(resource.name.to_string());
+        }
         if let (Some(import), Some(definition)) = (resource.import, definition)
             && import.is_whatever_is_left()
         {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anneal_client::Client;
 use anneal_node::backup;
-use anneal_node::member::{self, Begun, Config, KeySource, LISTEN};
+use anneal_node::member::{self, Begun, Config, KeptCredentials, KeySource, LISTEN};
 use clap::Args;
 use serde::Serialize;
 use tokio::io::AsyncWriteExt;
@@ -24,7 +24,7 @@ use crate::refusal::failure;
 #[derive(Debug, Args)]
 #[command(
     after_help = "The file has the secrets of all stacks in it, and is readable to you alone. In a cluster with an encryption key \
-they are encrypted with it, and `restore` needs the same key. Members make backups by themselves with `anneal serve --backup-dir DIR`."
+they are encrypted with it, and `restore` needs the same key, also after the cluster's key has been rotated. Members make backups by themselves with `anneal serve --backup-dir DIR`."
 )]
 pub(crate) struct Backup {
     /// Where to write it; - for standard output
@@ -51,7 +51,9 @@ pub(crate) struct Inspect {
 #[derive(Debug, Args)]
 #[command(
     after_help = "Then start the member: anneal serve --data-dir DIR. It looks at whatever was under way, and makes, changes and \
-deletes nothing before `anneal cluster resume`, which shows first what would be done. More members join with --join."
+deletes nothing before `anneal cluster resume`, which shows first what would be done. More members join with --join.\n\n\
+A backup does not know which credentials were revoked after it was written, so a restore revokes every token, and every \
+certificate issued until then, including those of members. The --keep flags make exceptions."
 )]
 pub(crate) struct Restore {
     /// The backup
@@ -60,6 +62,18 @@ pub(crate) struct Restore {
     /// Where the first member of the new cluster will keep what it knows; must be empty, or not there
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
+
+    /// Keep the token with this id valid; may be repeated
+    #[arg(long, value_name = "ID")]
+    keep_token: Vec<String>,
+
+    /// Keep all tokens in the backup valid, including any that were revoked after the backup
+    #[arg(long, conflicts_with = "keep_token")]
+    keep_tokens: bool,
+
+    /// Keep accepting existing certificates, including any that were revoked after the backup
+    #[arg(long)]
+    keep_certificates: bool,
 
     #[command(flatten)]
     key: Key,
@@ -106,6 +120,8 @@ struct Contents {
     stack_names: Option<Vec<String>>,
     members: Vec<String>,
     encrypted: bool,
+    /// The id of the encryption key that a restore needs; `None` if there is none, or it was not recorded.
+    key_id: Option<String>,
 }
 
 /// Stacks that are named to people.
@@ -120,6 +136,15 @@ struct Began {
     undecided: u64,
     missing: u64,
     before: Option<PathBuf>,
+    revoked_tokens: Vec<TokenName>,
+    kept_tokens: Vec<TokenName>,
+    certificates_revoked: bool,
+}
+
+#[derive(Serialize)]
+struct TokenName {
+    id: String,
+    name: String,
 }
 
 impl Backup {
@@ -182,8 +207,14 @@ impl Inspect {
 impl Restore {
     pub(super) async fn run(self, call: &Call) -> Outcome {
         let config = self.key.config(&self.data_dir);
-        let begun = member::restore(&self.file, &config, &author()).await;
-        began(call, &self.data_dir, begun.map_err(serve::failure)?)
+        let kept = KeptCredentials {
+            all_tokens: self.keep_tokens,
+            token_ids: self.keep_token,
+            certificates: self.keep_certificates,
+        };
+        let begun = member::restore(&self.file, &config, &kept, &author()).await;
+        let begun = begun.map_err(serve::failure)?;
+        began(call, &self.data_dir, begun, !kept.certificates)
     }
 }
 
@@ -193,7 +224,7 @@ impl Recover {
         // The others are asked whether they still work.
         config.tls = serve::tls_files(call)?;
         let begun = member::recover(&config, &author()).await;
-        began(call, &self.data_dir, begun.map_err(serve::failure)?)
+        began(call, &self.data_dir, begun.map_err(serve::failure)?, false)
     }
 }
 
@@ -233,6 +264,7 @@ async fn contents(file: &Path, key: Option<KeySource>) -> Outcome<Contents> {
         stack_names,
         members: head.members,
         encrypted: !head.keys.is_empty(),
+        key_id: Some(head.key_id).filter(|id| !id.is_empty()),
     })
 }
 
@@ -250,10 +282,10 @@ fn tell(call: &Call, file: &Path, contents: Contents) -> Outcome {
                 text::number(contents.resources, "resource"),
                 humantime::format_rfc3339_seconds(made),
                 contents.last_log_index,
-                if contents.encrypted {
-                    "; encrypted"
-                } else {
-                    ""
+                match (&contents.key_id, contents.encrypted) {
+                    (Some(id), _) => format!("; encrypted with key {}", text::printable(id)),
+                    (None, true) => "; encrypted".to_owned(),
+                    (None, false) => String::new(),
                 },
             ))?;
             let names = contents.stack_names.unwrap_or_default();
@@ -269,7 +301,14 @@ fn tell(call: &Call, file: &Path, contents: Contents) -> Outcome {
     out.done()
 }
 
-fn began(call: &Call, data_dir: &Path, begun: Begun) -> Outcome {
+fn began(call: &Call, data_dir: &Path, begun: Begun, certificates_revoked: bool) -> Outcome {
+    let [revoked_tokens, kept_tokens] = [&begun.revoked_tokens, &begun.kept_tokens].map(|tokens| {
+        let names = tokens.iter().map(|token| TokenName {
+            id: token.id.to_string(),
+            name: token.name.to_string(),
+        });
+        names.collect::<Vec<_>>()
+    });
     let mut out = Out::new();
     if matches!(call.form(), Form::Json) {
         out.json(&Began {
@@ -280,6 +319,9 @@ fn began(call: &Call, data_dir: &Path, begun: Begun) -> Outcome {
             undecided: begun.undecided,
             missing: begun.missing,
             before: begun.before,
+            revoked_tokens,
+            kept_tokens,
+            certificates_revoked,
         })?;
         return out.done();
     }
@@ -310,11 +352,52 @@ fn began(call: &Call, data_dir: &Path, begun: Begun) -> Outcome {
     if let Some(before) = begun.before {
         out.line(&format!("the files of before: {}", before.display()))?;
     }
+    for line in credential_lines(&revoked_tokens, &kept_tokens, certificates_revoked) {
+        out.line(&line)?;
+    }
     out.line(&format!(
         "next: anneal serve --data-dir {}, with its other flags; then anneal cluster resume --preview",
         data_dir.display()
     ))?;
     out.done()
+}
+
+/// Describes what became of the previous cluster's credentials.
+fn credential_lines(
+    revoked: &[TokenName],
+    kept: &[TokenName],
+    certificates_revoked: bool,
+) -> Vec<String> {
+    let mut lines = Vec::new();
+    let groups = [
+        (
+            revoked,
+            "revoked, because a backup does not record later revocations. Create new tokens, or \
+             restore again with --keep-token ID",
+        ),
+        (
+            kept,
+            "kept. Revoke again any that the lost cluster revoked later: anneal token revoke ID",
+        ),
+    ];
+    for (tokens, fate) in groups.into_iter().filter(|(tokens, _)| !tokens.is_empty()) {
+        let count = text::number(tokens.len() as u64, "token");
+        lines.push(format!("{count} {fate}"));
+        let line = |token: &TokenName| format!("  {}  {}", token.id, text::printable(&token.name));
+        lines.extend(tokens.iter().map(line));
+    }
+    lines.push(match certificates_revoked {
+        true => "TLS certificates issued until now are revoked. Renew those of all members and \
+                 clients (anneal tls member|client --renew), or restore again with \
+                 --keep-certificates"
+            .to_owned(),
+        false => {
+            "TLS certificates are kept. Revoke again any that the lost cluster revoked later: \
+                  anneal cluster revoke FILE"
+                .to_owned()
+        }
+    });
+    lines
 }
 
 fn unwritten(file: &Path, error: &std::io::Error) -> Failure {

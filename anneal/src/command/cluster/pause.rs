@@ -62,7 +62,12 @@ struct Due {
     resource: String,
     action: &'static str,
     because: String,
+    /// The lost cluster may have created the object already, and the object cannot be found.
+    may_duplicate: bool,
 }
+
+/// Pages of the audit log that are searched for a restore. Only requests made since then come first.
+const AUDIT_PAGES: usize = 10;
 
 const DUE: &[&str] = &["stack", "resource", "action", "because"];
 
@@ -98,7 +103,9 @@ impl Resume {
             note(
                 "looks at everything first; where a machine does not answer, that takes some seconds",
             );
-            let due = due(client).await?;
+            let restored = is_paused_since_restore(client).await;
+            let due = due(client, restored).await?;
+            warnings(&due, restored).iter().for_each(|line| note(line));
             if self.preview {
                 let mut listing = Listing::open(call.form(), DUE);
                 listing.page(due, row, |due| due)?;
@@ -115,23 +122,78 @@ impl Resume {
     }
 }
 
+/// Whether the cluster was restored or recovered and has not been resumed since. False if the audit
+/// log cannot be read: the answer only selects warnings.
+async fn is_paused_since_restore(client: &Client) -> bool {
+    let mut pages = client.audit(None, "");
+    for _ in 0..AUDIT_PAGES {
+        let Ok(Some(entries)) = pages.next().await else {
+            break;
+        };
+        for entry in entries {
+            match entry.action.as_str() {
+                "restore" | "recover" => return true,
+                "resume_cluster" => return false,
+                _ => {}
+            }
+        }
+    }
+    false
+}
+
+fn warnings(due: &[Due], restored: bool) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let at_risk = due.iter().filter(|due| due.may_duplicate).count() as u64;
+    if at_risk > 0 {
+        warnings.push(format!(
+            "warning: {} may be created a second time, because objects that the lost cluster created \
+             later cannot be found. Look for these objects before you resume, and import each one: \
+             anneal stack import STACK RESOURCE ID",
+            text::number(at_risk, "resource")
+        ));
+    }
+    if restored {
+        warnings.extend([
+            "warning: stacks and resources that were added after the restored state are not listed. \
+             Submit their templates with --adopt and preview again, or their objects stay unmanaged",
+            "warning: revocations after the restored state are lost. If tokens or certificates were \
+             kept, check `anneal token list` and `anneal cluster revoked`, and revoke them again",
+        ].map(str::to_owned));
+    }
+    warnings
+}
+
 /// Reads every stack, and lists what is not as declared.
-async fn due(client: &Client) -> Outcome<Vec<Due>> {
+async fn due(client: &Client, restored: bool) -> Outcome<Vec<Due>> {
     let stacks = client.list_stacks(None, false).all().await;
     let stacks = stacks.map_err(failure)?.into_iter();
-    let looks = stacks.map(|stack| due_in(client, stack));
+    let looks = stacks.map(|stack| due_in(client, stack, restored));
     let due = stream::iter(looks).buffered(AT_A_TIME);
     let due: Vec<Vec<Due>> = due.try_collect().await?;
     Ok(due.into_iter().flatten().collect())
 }
 
-async fn due_in(client: &Client, stack: v1::Stack) -> Outcome<Vec<Due>> {
+async fn due_in(client: &Client, stack: v1::Stack, restored: bool) -> Outcome<Vec<Due>> {
     let name = StackName::within(&stack.namespace, &stack.name);
     let checked = client.check(&RequestId::fresh(), &name).await;
     let checked = checked.map_err(failure)?;
     let mut due = Vec::new();
-    let mut add = |resource: String, action, because| {
+    let risks = checked.may_duplicate.into_iter();
+    let mut risks: BTreeMap<String, String> = risks.map(|it| (it.resource, it.message)).collect();
+    if restored {
+        let why = "no search takes place unless the template is submitted again with --adopt";
+        let unsearched = checked.unsearched.into_iter();
+        risks.extend(unsearched.map(|resource| (resource, why.to_owned())));
+    }
+    let mut add = |resource: String, action, because: String| {
+        let risk = risks.get(&resource);
+        let because = match risk {
+            // The warning comes first, because the table shortens long cells.
+            Some(why) => format!("may duplicate an object: {why}; {because}"),
+            None => because,
+        };
         due.push(Due {
+            may_duplicate: risk.is_some(),
             namespace: name.namespace.clone(),
             stack: name.name.clone(),
             resource,

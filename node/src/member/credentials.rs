@@ -1,0 +1,71 @@
+//! Decides which credentials survive a restore.
+//!
+//! A backup cannot know which tokens and certificates were revoked after it was written. A restore
+//! therefore revokes all of them, except those that the operator chooses to keep.
+
+use anneal_statemachine::{
+    access::{Revoked, Token},
+    command::CommandKind,
+    id::RequestId,
+};
+
+use super::AnewError;
+
+/// `anneal tls` starts a certificate's validity this long before it is issued, in milliseconds, to
+/// allow for clock skew. The cutoff lies as far back, so that new certificates work at once.
+const CERTIFICATE_BACKDATING_MS: u64 = 5 * 60 * 1000;
+
+/// The credentials of the previous cluster that stay valid. The default keeps none.
+#[derive(Clone, Debug, Default)]
+pub struct KeptCredentials {
+    /// Keep every token in the backup.
+    pub all_tokens: bool,
+    /// Keep the tokens with these ids.
+    pub token_ids: Vec<String>,
+    /// Keep accepting certificates that were issued before the restore.
+    pub certificates: bool,
+}
+
+impl KeptCredentials {
+    pub(super) fn all() -> Self {
+        Self {
+            all_tokens: true,
+            token_ids: Vec::new(),
+            certificates: true,
+        }
+    }
+
+    /// Splits the tokens of a backup into those to keep and those to revoke.
+    pub(super) fn split(&self, tokens: Vec<Token>) -> Result<(Vec<Token>, Vec<Token>), AnewError> {
+        let exists = |id: &str| tokens.iter().any(|token| *token.id == *id);
+        if let Some(unknown) = self.token_ids.iter().find(|id| !exists(id)) {
+            return Err(AnewError::UnknownToken(unknown.clone()));
+        }
+        let is_kept =
+            |token: &Token| self.all_tokens || self.token_ids.iter().any(|id| **id == *token.id);
+        Ok(tokens.into_iter().partition(is_kept))
+    }
+
+    /// The log entries that revoke `tokens` and, unless they are kept, all earlier certificates.
+    pub(super) fn revocations(&self, tokens: &[Token], by: &str, now_ms: u64) -> Vec<CommandKind> {
+        let request = || RequestId(uuid::Uuid::now_v7().into_bytes());
+        let tokens = tokens.iter().map(|token| CommandKind::RevokeToken {
+            request: request(),
+            id: token.id.clone(),
+        });
+        let certificates = (!self.certificates).then(|| CommandKind::RevokeCertificate {
+            request: request(),
+            certificate: Revoked::all_until(
+                now_ms.saturating_sub(CERTIFICATE_BACKDATING_MS),
+                "all certificates issued before the restore".into(),
+                Some(by.into()),
+            ),
+        });
+        let audited = |kind| CommandKind::Asked {
+            by: by.into(),
+            trace: None,
+            kind: Box::new(kind),
+        };
+        tokens.chain(certificates).map(audited).collect()
+    }
+}

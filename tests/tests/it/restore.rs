@@ -1,0 +1,218 @@
+//! What a restore does about everything that happened after the backup: revocations, creates and
+//! key rotations.
+
+use std::fs;
+
+use anneal_tests::{Anneal, Cluster, PATIENCE, eventually};
+use serde_json::{Value, json};
+
+use crate::rest_service::{RestService, write_template};
+
+/// Destroys the single member, restores `backup` in its place, and returns the command's output.
+fn restore(cluster: &mut Cluster, data_dir: &str, flags: &[&str]) -> String {
+    let restore = ["cluster", "restore", "backup", "--data-dir", data_dir];
+    let output = cluster.anneal().ok(&[&restore, flags].concat()).out;
+    let data_dir = cluster.dir().join(data_dir);
+    cluster.members[0].start_anew(data_dir, Vec::new());
+    output
+}
+
+/// Waits until `whoami` succeeds, or fails with `refusal` if that is not empty.
+fn whoami(anneal: &Anneal, refusal: &str) {
+    eventually("the member answers as expected", PATIENCE, || {
+        let answer = anneal.run(&["whoami"]);
+        match (answer.code == 0) == refusal.is_empty() && answer.err.contains(refusal) {
+            true => Ok(()),
+            false => Err(format!("{answer:?}")),
+        }
+    });
+}
+
+fn wait_until_converged(anneal: &Anneal, stack: &str) {
+    eventually("the stack converges", PATIENCE, || {
+        let stack = anneal.json(&["stack", "show", stack])?;
+        let converged = stack["status"] == "converged";
+        converged.then_some(()).ok_or(stack.to_string())
+    });
+}
+
+#[test]
+fn restore_revokes_tokens_unless_the_operator_keeps_them() {
+    let mut cluster = Cluster::start(1, &[]);
+    let admin = cluster.anneal();
+    let [(leaked_id, leaked), (ci_id, ci)] = ["leaked", "ci"].map(|name| {
+        let token = admin.ok(&["token", "create", name, "--role", "viewer"]).out;
+        let id = token.split('_').nth(1).expect("an id").to_owned();
+        let variable = ("ANNEAL_TOKEN".to_owned(), token.trim().to_owned());
+        (id, admin.clone().showing(vec![variable]))
+    });
+    admin.ok(&["cluster", "backup", "backup"]);
+    admin.ok(&["token", "revoke", &leaked_id]);
+
+    let output = restore(&mut cluster, "none", &[]);
+    assert!(output.contains(&format!("{ci_id}  ci")), "{output}");
+    whoami(&leaked, "there is no token");
+    whoami(&ci, "there is no token");
+
+    restore(&mut cluster, "one", &["--keep-token", &ci_id]);
+    whoami(&ci, "");
+    whoami(&leaked, "there is no token");
+
+    let output = restore(&mut cluster, "all", &["--keep-tokens"]);
+    assert!(output.contains("Revoke again"), "{output}");
+    whoami(&leaked, "");
+
+    let typo = ["cluster", "restore", "backup", "--data-dir", "typo"];
+    let refused = admin.run(&[&typo[..], &["--keep-token", "nosuchid"]].concat());
+    assert!(refused.err.contains("nosuchid"), "{refused:?}");
+    assert!(!cluster.dir().join("typo").exists());
+}
+
+#[test]
+fn restore_revokes_earlier_certificates_unless_the_operator_keeps_them() {
+    let mut cluster = Cluster::start_secure(Vec::new(), 1, &[]);
+    let admin = cluster.anneal();
+    let key = cluster.credentials().expect("a key").encryption_key_file();
+    let key = ["--encryption-key-file", key.as_str()];
+    admin.ok(&["cluster", "backup", "backup"]);
+
+    restore(
+        &mut cluster,
+        "kept",
+        &[&key[..], &["--keep-certificates"]].concat(),
+    );
+    whoami(&admin, "");
+
+    restore(&mut cluster, "revoked", &key);
+    whoami(&admin, "issued before the cluster was restored");
+    // Certificates count in seconds, so one from the very second of the restore is refused too.
+    let shown = cluster.credentials().expect("certificates").variables();
+    let (_, certificate) = &shown[1];
+    let name = std::path::Path::new(certificate).file_stem();
+    let name = name.and_then(|name| name.to_str()).expect("a name");
+    let renew = ["tls", "client", name, "--role", "admin", "--renew"];
+    eventually("a new certificate is accepted", PATIENCE, || {
+        admin.ok(&[&renew[..], &["--dir", "credentials"]].concat());
+        admin.json(&["cluster", "resume"])
+    });
+    cluster.credentials().expect("a CA").renew_certificate();
+    cluster.members[0].restart();
+    cluster.add(&[]);
+    cluster.wait_for_voters(2);
+}
+
+#[test]
+fn objects_created_after_the_backup_are_adopted_or_announced() {
+    let (mut cluster, service) = (Cluster::start(1, &[]), RestService::start());
+    let anneal = cluster.anneal();
+    let tagged = |name: &str| {
+        let body = json!({"name": name, "tag": "{instance}"});
+        let more = json!({"body": body, "find": {"path": "?tag={instance}"}});
+        service.resource("tagged", name, more)
+    };
+    // `twin` has the body of an object that a live resource owns, and must not adopt that object.
+    let file = write_template(&cluster, "old", &json!({"first": tagged("twin")}));
+    anneal.ok(&["up", "old", "-f", &file]);
+    let resources = json!({
+        "tagged": tagged("tagged"),
+        "unread": service.resource("named", "unread", json!({"read": null, "find": {}})),
+        "keyed": service.resource("keyed", "keyed", json!({"idempotency_header": "Key"})),
+        "blind": {"type": "Anneal::Command", "properties": {"create": "true"}},
+        "value": {"type": "OS::Heat::Value", "properties": {"value": 1}},
+    });
+    let file = write_template(&cluster, "shop", &resources);
+    anneal.ok(&["cluster", "pause"]);
+    anneal.ok(&["stack", "create", "shop", "-f", &file]);
+    anneal.ok(&["cluster", "backup", "backup"]);
+    let ordinary = anneal.ok(&["cluster", "resume"]);
+    assert!(!ordinary.err.contains("warning"), "{ordinary:?}");
+    wait_until_converged(&anneal, "shop");
+
+    restore(&mut cluster, "restored", &[]);
+    whoami(&anneal, "");
+    let preview = anneal.ok(&["cluster", "resume", "--preview", "-o", "json"]);
+    let due: Vec<Value> = serde_json::from_str(&preview.out).expect("a list");
+    let row = |it: &Value| json!([it["resource"], it["action"], it["may_duplicate"]]);
+    let expected = json!([
+        ["blind", "create", true],
+        ["keyed", "create", true],
+        ["tagged", "take_back", false],
+        ["unread", "take_back", false],
+        ["value", "create", false],
+    ]);
+    assert_eq!(due.iter().map(row).collect::<Value>(), expected);
+    for warning in ["2 resources may be created a second time", "--adopt"] {
+        assert!(preview.err.contains(warning), "{preview:?}");
+    }
+
+    // The operator follows the warning.
+    anneal.ok(&["stack", "import", "shop", "keyed", "1"]);
+    let file = write_template(&cluster, "new", &json!({"twin": tagged("twin")}));
+    anneal.ok(&["stack", "create", "new", "-f", &file, "--adopt"]);
+    anneal.ok(&["cluster", "resume"]);
+    wait_until_converged(&anneal, "shop");
+    wait_until_converged(&anneal, "new");
+    assert_eq!(
+        service.names(),
+        ["keyed", "tagged", "twin", "twin", "unread"]
+    );
+    anneal.ok(&["stack", "delete", "shop", "--wait"]);
+    assert_eq!(service.names(), ["twin", "twin"]);
+}
+
+#[test]
+fn an_object_replaced_after_the_backup_is_announced_and_can_be_adopted() {
+    let (mut cluster, service) = (Cluster::start(1, &[]), RestService::start());
+    let anneal = cluster.anneal();
+    let declare = |cluster: &Cluster, name: &str| {
+        let mut user = service.resource("users", name, json!({"find": {}}));
+        user["replacement_policy"] = "create_first".into();
+        write_template(cluster, "shop", &json!({"user": user}))
+    };
+    anneal.ok(&["up", "shop", "-f", &declare(&cluster, "before")]);
+    anneal.ok(&["cluster", "backup", "backup"]);
+    let file = declare(&cluster, "after");
+    anneal.ok(&["up", "shop", "-f", &file]);
+
+    restore(&mut cluster, "restored", &[]);
+    let preview = || {
+        let due = eventually("a preview", PATIENCE, || {
+            anneal.json(&["cluster", "resume", "--preview"])
+        });
+        json!([due[0]["action"], due[0]["may_duplicate"]])
+    };
+    assert_eq!(preview(), json!(["create", true]));
+    anneal.ok(&["stack", "update", "shop", "-f", &file, "--adopt"]);
+    assert_eq!(preview(), json!(["take_back", false]));
+    anneal.ok(&["cluster", "resume"]);
+    wait_until_converged(&anneal, "shop");
+    assert_eq!(service.names(), ["after"]);
+}
+
+#[test]
+fn restore_names_the_key_that_a_backup_needs() {
+    let keys = tempfile::tempdir().expect("a directory");
+    let key_file = |name: &str, letters: &[&str]| {
+        let path = keys.path().join(name);
+        let lines: Vec<String> = letters.iter().map(|letter| letter.repeat(40)).collect();
+        fs::write(&path, lines.join("\n")).expect("a key file");
+        path.display().to_string()
+    };
+    let cluster = Cluster::start(1, &["--encryption-key-file", &key_file("old", &["a"])]);
+    let anneal = cluster.anneal();
+    let backup = anneal.json(&["cluster", "backup", "backup"]);
+    let backup = backup.expect("a backup");
+    let key_id = backup["key_id"].as_str().expect("a key id");
+    let restore = |flags: &[&str]| {
+        let restore = ["cluster", "restore", "backup", "--data-dir", "restored"];
+        anneal.run(&[&restore, flags].concat())
+    };
+    let rotated = key_file("rotated", &["b"]);
+    for flags in [&["--encryption-key-file", &rotated][..], &[]] {
+        let refused = restore(flags);
+        let needed = format!("needs the encryption key with id {key_id}");
+        assert!(refused.err.contains(&needed), "{refused:?}");
+    }
+    let both = key_file("both", &["b", "a"]);
+    assert_eq!(restore(&["--encryption-key-file", &both]).code, 0);
+}
