@@ -290,6 +290,12 @@ impl Provider for OpenStackProvider {
         crate::mark::find_left(&flow.call, flow.row(), properties.as_ref()).await
     }
 
+    fn duplicate_risk(&self, type_name: &str, _properties: &Values) -> Option<String> {
+        let (kind, _) = self.kind(type_name).ok()?;
+        let is_tagged = kind.object().mark.field().is_some();
+        (!is_tagged).then(|| format!("objects of {type_name} carry no ownership tag"))
+    }
+
     async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
         let operation = self.begin(ctx, request.type_name, Prior::default()).await?;
         let flow = operation.flow();

@@ -5,6 +5,9 @@ use crate::KeyError;
 /// A master key has so many characters at least: 32 random bytes in hexadecimal or base64 are more.
 pub const MASTER_MIN_BYTES: usize = 32;
 
+/// Hexadecimal digits of a key id: enough to tell apart the keys of one operator.
+const ID_DIGITS: usize = 12;
+
 /// Separates these keys from whatever else is made of the same text.
 const PURPOSE: &str = "anneal 2026-12 master key of encryption at rest";
 
@@ -37,6 +40,11 @@ impl Master {
             true => Err(KeyError::Empty),
             false => Ok(keys),
         }
+    }
+
+    /// A short identifier that is safe to show and is the same on every machine.
+    pub fn id(&self) -> String {
+        blake3::keyed_hash(&self.0, b"key id").to_hex()[..ID_DIGITS].to_owned()
     }
 }
 

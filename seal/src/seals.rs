@@ -130,6 +130,11 @@ impl Seals {
         u64::from_le_bytes(*first).max(1)
     }
 
+    /// The [id](Master::id) of the current master key; `None` if nothing is sealed.
+    pub fn master_id(&self) -> Option<String> {
+        Some(self.shared.as_ref()?.read().master.id())
+    }
+
     /// Takes another master key, with a new data key for what is sealed from now on. Whether it is another one.
     ///
     /// # Errors

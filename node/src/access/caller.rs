@@ -246,6 +246,17 @@ impl Callers {
         if self.replica.read(revoked).is_some() {
             return Err(format!("the certificate of {name} was revoked"));
         }
+        let begins_ms = since_1970(certificate.begins());
+        if self
+            .replica
+            .read(|state| state.revoked_by_cutoff(begins_ms).is_some())
+        {
+            return Err(format!(
+                "the certificate of {name} was issued before the cluster was restored from a backup, \
+                 and may have been revoked since: issue a new one with `anneal tls client --renew` \
+                 or `anneal tls member --renew`"
+            ));
+        }
         let by = KnownBy::Certificate {
             name: name.to_owned(),
             fingerprint: certificate.fingerprint.clone(),

@@ -64,6 +64,9 @@ pub fn start(
     };
     let mut running = Vec::new();
     if context.config.capacity > 0 {
+        let cluster_id = &context.replica.addressee().cluster_id;
+        let data_dir = &context.config.data_dir;
+        execute::local_clusters::register(&default_host_dir(), cluster_id, data_dir);
         let engine = Arc::new(Engine::new(profile(context)));
         let registry = Arc::clone(&registry);
         let host = context.host.clone();

@@ -10,6 +10,7 @@ mod clones;
 mod config;
 mod connection;
 mod connections;
+mod credentials;
 mod door;
 mod encryption;
 mod health;
@@ -40,6 +41,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use anew::{AnewError, Begun, recover, restore};
 pub use config::{Config, LISTEN, check};
+pub use credentials::KeptCredentials;
 pub(crate) use encryption::read_keys;
 pub use encryption::{Encryption, KeyError, KeySource};
 pub use host::Host;

@@ -46,7 +46,11 @@ pub(super) async fn keep(
             certificates.read(is_asked).await;
         }
         match encryption.reload(is_asked).await {
-            Ok(true) => tracing::info!("a new encryption key is in use"),
+            Ok(true) => tracing::info!(
+                key_id = encryption.data().master_id(),
+                "a new encryption key is in use; keep the previous key for as long as you keep \
+                 backups that were written with it"
+            ),
             Ok(false) => {}
             Err(error) => {
                 tracing::error!(%error, "a new encryption key is not used; the one of before stays in use");

@@ -129,6 +129,11 @@ impl Api {
                     let unsure =
                         unsure.map(|(resource, message)| v1::CheckFailure { resource, message });
                     reply.failures.extend(unsure);
+                    let risks = found.may_duplicate.into_iter();
+                    let risks =
+                        risks.map(|(resource, message)| v1::CheckFailure { resource, message });
+                    reply.may_duplicate.extend(risks);
+                    reply.unsearched = found.unsearched;
                 }
                 Ok(reply)
             }
@@ -176,6 +181,8 @@ fn check_reply(checked: Checked) -> v1::CheckReply {
         drifts: drifts.collect(),
         failures: failures.collect(),
         left: Vec::new(),
+        may_duplicate: Vec::new(),
+        unsearched: Vec::new(),
     }
 }
 

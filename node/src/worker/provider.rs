@@ -14,8 +14,9 @@ use std::{
 use anneal_proto::worker::v1::{self as proto, call::Action, failure, to_worker::Message};
 use anneal_provider::{
     ActionKind, Applied, ApplyRequest, BootTime, CallContext, Failure, FailureClass, Found,
-    LookUpRequest, Made, Observed, OnChange, Plan, PlanRequest, PlannedAction, Prior, Progress,
-    PropertyDifference, PropertyPath, Provider, ReadRequest, Recorded, TypeSchema, Values, Verdict,
+    IdScope, IdScopeRequest, LookUpRequest, Made, Observed, OnChange, Plan, PlanRequest,
+    PlannedAction, Prior, Progress, PropertyDifference, PropertyPath, Provider, ReadRequest,
+    Recorded, TypeSchema, Values, Verdict,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -242,6 +243,17 @@ impl WorkerTypes {
 impl Provider for WorkerTypes {
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
+    }
+
+    /// A worker chooses its ids freely, so only equal arguments suggest the same object.
+    fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
+        match request.instance.properties {
+            Some(properties) => IdScope::Shared {
+                location: request.type_name.to_owned(),
+                account: json(properties),
+            },
+            None => IdScope::Instance,
+        }
     }
 
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
