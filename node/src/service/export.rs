@@ -162,7 +162,7 @@ impl Writing {
         })?;
         self.text.push_str("}},\"resources\":{");
         let terraform = TerraformFacts::read(&self.replica, self.stack, row.parameters)?;
-        let terraform = terraform.filter(|_| self.disclosure.shows_all() && self.at.is_none());
+        let terraform = terraform.filter(|_| self.show_secrets && self.at.is_none());
         let (mut comma, mut count) = ("", 0_usize);
         self.each_fragment(|writing, name, fragment| {
             count += 1;
