@@ -107,12 +107,23 @@ pub struct Begun {
 }
 
 /// Puts the state of a backup into a data directory, for the first member of a new cluster. `config` says which directory, where that
-/// member will be reached, and where its key comes from. Tokens and certificates of the previous cluster are revoked,
-/// except those in `kept`.
+/// member will be reached, and where its key comes from. The tokens of the previous cluster are revoked.
 ///
 /// # Errors
 /// If the directory is in use, or the backup can't be used; then nothing is there.
-pub async fn restore(
+pub async fn restore(backup: &Path, config: &Config, by: &str) -> Result<Begun, MemberError> {
+    let kept = KeptCredentials {
+        all_tokens: false,
+        ..KeptCredentials::all()
+    };
+    restore_keeping(backup, config, &kept, by).await
+}
+
+/// Like [`restore`], but revokes exactly the tokens and certificates that are not in `kept`.
+///
+/// # Errors
+/// As for [`restore`], or if `kept` names a token that the backup does not contain.
+pub async fn restore_keeping(
     backup: &Path,
     config: &Config,
     kept: &KeptCredentials,

@@ -39,7 +39,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-pub use anew::{AnewError, Begun, recover, restore};
+pub use anew::{AnewError, Begun, recover, restore, restore_keeping};
 pub use config::{Config, LISTEN, check};
 pub use credentials::KeptCredentials;
 pub(crate) use encryption::read_keys;

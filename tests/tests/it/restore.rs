@@ -69,21 +69,19 @@ fn restore_revokes_tokens_unless_the_operator_keeps_them() {
 }
 
 #[test]
-fn restore_revokes_earlier_certificates_unless_the_operator_keeps_them() {
+fn restore_warns_about_certificates_and_revokes_them_on_request() {
     let mut cluster = Cluster::start_secure(Vec::new(), 1, &[]);
     let admin = cluster.anneal();
     let key = cluster.credentials().expect("a key").encryption_key_file();
     let key = ["--encryption-key-file", key.as_str()];
     admin.ok(&["cluster", "backup", "backup"]);
 
-    restore(
-        &mut cluster,
-        "kept",
-        &[&key[..], &["--keep-certificates"]].concat(),
-    );
+    let output = restore(&mut cluster, "kept", &key);
+    assert!(output.contains("anneal cluster revoke"), "{output}");
     whoami(&admin, "");
 
-    restore(&mut cluster, "revoked", &key);
+    let revoking = [&key[..], &["--revoke-certificates"]].concat();
+    restore(&mut cluster, "revoked", &revoking);
     whoami(&admin, "issued before the cluster was restored");
     // Certificates count in seconds, so one from the very second of the restore is refused too.
     let shown = cluster.credentials().expect("certificates").variables();

@@ -52,8 +52,8 @@ pub(crate) struct Inspect {
 #[command(
     after_help = "Then start the member: anneal serve --data-dir DIR. It looks at whatever was under way, and makes, changes and \
 deletes nothing before `anneal cluster resume`, which shows first what would be done. More members join with --join.\n\n\
-A backup does not know which credentials were revoked after it was written, so a restore revokes every token, and every \
-certificate issued until then, including those of members. The --keep flags make exceptions."
+A backup does not know which credentials were revoked after it was written, so a restore revokes every token that you \
+do not keep. Certificates stay valid, because members need theirs to form the cluster, unless you pass --revoke-certificates."
 )]
 pub(crate) struct Restore {
     /// The backup
@@ -71,9 +71,9 @@ pub(crate) struct Restore {
     #[arg(long, conflicts_with = "keep_token")]
     keep_tokens: bool,
 
-    /// Keep accepting existing certificates, including any that were revoked after the backup
+    /// Revoke every certificate issued until now, including those of members
     #[arg(long)]
-    keep_certificates: bool,
+    revoke_certificates: bool,
 
     #[command(flatten)]
     key: Key,
@@ -210,9 +210,9 @@ impl Restore {
         let kept = KeptCredentials {
             all_tokens: self.keep_tokens,
             token_ids: self.keep_token,
-            certificates: self.keep_certificates,
+            certificates: !self.revoke_certificates,
         };
-        let begun = member::restore(&self.file, &config, &kept, &author()).await;
+        let begun = member::restore_keeping(&self.file, &config, &kept, &author()).await;
         let begun = begun.map_err(serve::failure)?;
         began(call, &self.data_dir, begun, !kept.certificates)
     }
@@ -386,17 +386,17 @@ fn credential_lines(
         let line = |token: &TokenName| format!("  {}  {}", token.id, text::printable(&token.name));
         lines.extend(tokens.iter().map(line));
     }
-    lines.push(match certificates_revoked {
-        true => "TLS certificates issued until now are revoked. Renew those of all members and \
-                 clients (anneal tls member|client --renew), or restore again with \
-                 --keep-certificates"
-            .to_owned(),
-        false => {
-            "TLS certificates are kept. Revoke again any that the lost cluster revoked later: \
-                  anneal cluster revoke FILE"
-                .to_owned()
+    let certificates = match certificates_revoked {
+        true => {
+            "TLS certificates issued until now are revoked. Renew those of all members and \
+             clients: anneal tls member|client --renew"
         }
-    });
+        false => {
+            "TLS certificates are kept, even those that the lost cluster revoked later. Revoke \
+             these again: anneal cluster revoke FILE"
+        }
+    };
+    lines.push(certificates.to_owned());
     lines
 }
 

@@ -88,13 +88,7 @@ impl Run {
 
         let fresh = self.cluster.dir().join(format!("restored-{}", now_us()));
         let directory = fresh.to_string_lossy();
-        let restore = [
-            "restore",
-            &file,
-            "--data-dir",
-            &directory,
-            "--keep-certificates",
-        ];
+        let restore = ["restore", &file, "--data-dir", &directory];
         let begun = self.begun(&restore).await?;
         let anew = Anew {
             at_us: self.nothing_is_left().await,
