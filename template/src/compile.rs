@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
 
+use crate::budget::{self, KEYS_PER_STEP};
 use crate::condition::{self, Conditions};
 use crate::definition::{
     Compiled, CompiledOutput, CompiledResource, Files, Head, ParameterValue, ParameterValues,
@@ -19,7 +20,7 @@ use crate::literal::Reporter;
 use crate::lookup::LookupTable;
 use crate::moved::{Moved, moved};
 use crate::nested::{
-    Deployed, DeployedGroups, Grown, Inside, Level, NESTED, OF_MEMBER, Wanted, former_names, join,
+    Deployed, DeployedGroups, Grown, Inside, Level, NESTED, OF_MEMBER, SizeEstimator, Wanted, former_names, join,
     keep_heard,
 };
 use crate::older::in_todays_words;
@@ -29,7 +30,7 @@ use crate::parameter::{self, Given, Parameters};
 use crate::place::Place;
 use crate::problem::{Collector, Position, Problem, Problems, SourceId};
 use crate::provider::providers;
-use crate::resource::{Outline, ResourceCompiler, Surroundings};
+use crate::resource::{Outline, ResourceCompiler, State, Surroundings};
 use crate::schema::Catalog;
 use crate::tree::{NodeKind, NodeRef, Tree};
 use crate::unwritten::{self, Rules};
@@ -78,10 +79,12 @@ pub fn compile_update(
     input: &Input<'_>,
     deployed: Option<&dyn DeployedGroups>,
 ) -> Result<Compiled, Problems> {
-    let mut collector = Collector::new(input.limits.problems);
-    let compiled = compile_into(input, None, deployed, &mut collector);
-    finish(collector, compiled, |compiled, warnings| {
-        compiled.warnings = warnings
+    budget::metered(input.limits, || {
+        let mut collector = Collector::new(input.limits.problems);
+        let compiled = compile_into(input, None, deployed, &mut collector);
+        finish(collector, compiled, |compiled, warnings| {
+            compiled.warnings = warnings
+        })
     })
 }
 
@@ -91,9 +94,11 @@ pub fn inside(input: &Input<'_>, resource: &str) -> Result<Option<Inside>, Probl
         name: resource.to_owned(),
         found: RefCell::default(),
     };
-    let mut collector = Collector::new(input.limits.problems);
-    let compiled = compile_into(input, Some(&wanted), None, &mut collector);
-    let compiled = finish(collector, compiled, |_, _| {})?;
+    let compiled = budget::metered(input.limits, || {
+        let mut collector = Collector::new(input.limits.problems);
+        let compiled = compile_into(input, Some(&wanted), None, &mut collector);
+        finish(collector, compiled, |_, _| {})
+    })?;
     Ok(wanted.end(compiled.resources))
 }
 
@@ -146,7 +151,10 @@ fn environment(input: &Input<'_>, collector: &mut Collector) -> Option<Environme
             continue;
         }
         match read(text.text, source, input.limits, collector) {
-            Some(tree) => environment.merge(tree.root(), &mut Reporter { collector, source }),
+            Some(tree) => {
+                budget::retain(tree.root().footprint()).ok()?;
+                environment.merge(tree.root(), &mut Reporter { collector, source });
+            }
             None => unreadable = true,
         }
     }
@@ -179,6 +187,8 @@ fn compile_into(
     collector: &mut Collector,
 ) -> Option<Compiled> {
     let source = collector.source(input.template.name);
+    // A text has fewer nodes than bytes, so this pays for parsing it.
+    budget::credit(input.template.text.len() as u64);
     let tree = read(input.template.text, source, input.limits, collector);
     let errors_before = collector.errors();
     let mut environment = environment(input, collector)?;
@@ -248,6 +258,7 @@ fn compile_into(
         None => {
             let mut missing = join(&mut grown.resources, &grown.joints, &outputs);
             // What only an output refers to may be gone: that is null then.
+            budget::spend(missing.len() * grown.resources.len() / KEYS_PER_STEP).ok()?;
             missing.retain(|missing| is_needed(&grown.resources, missing));
             missing
         }
@@ -290,6 +301,7 @@ fn compile_into(
         files: uses.file_contents(),
         written,
     };
+    budget::spend(0).ok()?;
     // The tree of a template of 10^6 resources is as large as what they are compiled to.
     drop(tree);
     if !rules.is_empty() {
@@ -354,6 +366,9 @@ fn move_all_within(
         .filter(|(_, new)| stands_for_others(new))
         .map(|(old, new)| (old.clone(), new.clone()))
         .collect();
+    if budget::spend(outer.len() * resources.len() / KEYS_PER_STEP).is_err() {
+        return;
+    }
     for (old, new) in outer {
         let own = resources.iter().filter_map(|resource| {
             let within = resource.name.strip_prefix(&new)?;
@@ -444,6 +459,24 @@ impl Neighbours for Neighbourhood<'_, '_, '_> {
     }
 }
 
+/// Rejects a root template that is certain to expand to too many resources, without expanding it.
+fn check_minimum_size(
+    outlines: &[Outline<'_, '_>],
+    compiler: &mut ResourceCompiler<'_, '_>,
+    scope: Scope<'_>,
+) -> Option<()> {
+    let registry = &compiler.around.environment.registry;
+    let mut estimator = SizeEstimator::new(scope.files, registry, scope.limits);
+    let mut total: usize = 0;
+    for outline in outlines {
+        if let State::Nesting(_) = outline.state {
+            total = total.saturating_add(estimator.minimum(outline.entry.value));
+            compiler.charged(budget::check_expansion(total), outline.entry)?;
+        }
+    }
+    Some(())
+}
+
 /// A whole template, when parameters and conditions are known.
 pub(crate) struct Whole<'x, 't, 'a> {
     pub(crate) sections: &'x Sections<'t>,
@@ -474,10 +507,14 @@ impl<'t, 'a> Whole<'_, 't, 'a> {
             neighbours: &neighbourhood,
             ..self.scope
         };
+        if scope.level.depth == 0 {
+            check_minimum_size(&outlines, compiler, scope)?;
+        }
         grown.resources.reserve(outlines.len());
         grown.positions.reserve(outlines.len());
         for outline in &outlines {
             compiler.add(outline, scope, grown);
+            compiler.charged(budget::spend(0), outline.entry)?;
         }
         Some(self.outputs(scope, compiler.collector, uses))
     }
@@ -509,11 +546,15 @@ impl<'t, 'a> Whole<'_, 't, 'a> {
             ));
             return None;
         }
-        Some(
-            entries
-                .map(|entry| compiler.outline(entry, self.scope))
-                .collect(),
-        )
+        if let Err(exhausted) = budget::admit(section.len(), self.scope.level.depth > 0) {
+            tell(exhausted.to_string());
+            return None;
+        }
+        let outlines = entries.map(|entry| {
+            let outline = compiler.outline(entry, self.scope);
+            compiler.charged(budget::spend(0), entry).map(|()| outline)
+        });
+        outlines.collect()
     }
 
     fn outputs(

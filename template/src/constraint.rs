@@ -1,8 +1,9 @@
 //! Whether a value satisfies its constraints. The same for properties and parameters.
 
+use crate::budget;
 use crate::fit::{flag_of, number_of};
 use crate::function::same;
-use crate::pattern::Patterns;
+use crate::pattern::Pattern;
 use crate::schema::Constraint;
 use crate::text_constraint::satisfies;
 use crate::value::{Value, number_text};
@@ -51,13 +52,9 @@ fn in_words(constraint: &Constraint) -> String {
 }
 
 /// What is wrong with a known value: `does not satisfy range: between 1 and 5`.
-pub(crate) fn misfit(
-    value: &Value,
-    constraint: &Constraint,
-    patterns: &mut Patterns,
-) -> Option<String> {
+pub(crate) fn misfit(value: &Value, constraint: &Constraint) -> Option<String> {
     let words = || in_words(constraint);
-    match satisfied(value, constraint, patterns) {
+    match satisfied(value, constraint) {
         Ok(true) => None,
         Ok(false) => Some(format!("does not satisfy {}", words())),
         Err(why) => Some(format!("cannot be checked against {}: {why}", words())),
@@ -67,12 +64,9 @@ pub(crate) fn misfit(
 /// Whether a known value satisfies the constraint. A constraint on a kind of value that it does not apply
 /// to is satisfied: the kind is checked elsewhere. So is a custom one that is about more than the text: by whoever
 /// knows what is outside. An error says why it cannot be told.
-fn satisfied(
-    value: &Value,
-    constraint: &Constraint,
-    patterns: &mut Patterns,
-) -> Result<bool, String> {
+fn satisfied(value: &Value, constraint: &Constraint) -> Result<bool, String> {
     let value = value.unmarked().0;
+    budget::spend_bytes(value.weight())?;
     Ok(match constraint {
         Constraint::Length { min, max } => {
             let length = match value {
@@ -106,16 +100,14 @@ fn satisfied(
             other => is_allowed(other, allowed),
         },
         Constraint::AllowedPattern(pattern) => match value {
-            Value::Text(text) => patterns
-                .compile(pattern)
-                .and_then(|compiled| compiled.matches(text))?,
+            Value::Text(text) => Pattern::compile(pattern)?.matches(text)?,
             _ => true,
         },
         Constraint::Custom(name) => match value {
             Value::Text(text) => satisfies(text, name).unwrap_or(true),
             Value::List(items) => {
                 for item in items {
-                    if !satisfied(item, constraint, patterns)? {
+                    if !satisfied(item, constraint)? {
                         return Ok(false);
                     }
                 }
@@ -131,7 +123,9 @@ fn is_allowed(value: &Value, allowed: &[serde_json::Value]) -> bool {
     value.is_pending()
         || allowed.iter().any(|candidate| {
             let candidate = Value::from_json(candidate);
-            same(value, &candidate)
+            // Ends the search. The caller finds the budget exhausted.
+            budget::spend_bytes(candidate.weight()).is_err()
+                || same(value, &candidate)
                 || match (value, &candidate) {
                     (Value::Text(text), Value::Number(number)) => *text == number_text(number),
                     // In quotes they are allowed all the same.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value as Json};
 
 use crate::body::write_text;
+use crate::budget::{self, KEYS_PER_STEP};
 use crate::guard::Guards;
 use crate::literal::Reporter;
 use crate::misread::Misread;
@@ -80,6 +81,7 @@ impl Aliases {
         if let Some(value) = self.exact.get(name) {
             return Some(value.clone());
         }
+        budget::spend(self.globs.len() / KEYS_PER_STEP).ok()?;
         let (prefix, value) = self
             .globs
             .iter()
@@ -145,6 +147,11 @@ impl Registry {
     /// All names that an alias stands under.
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
         self.types.exact.keys().map(String::as_str)
+    }
+
+    /// Whether any alias applies to a single resource only.
+    pub(crate) fn has_resource_aliases(&self) -> bool {
+        !self.resources.is_empty()
     }
 
     /// Whether no type stands for another.

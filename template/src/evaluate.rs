@@ -3,10 +3,11 @@
 use serde_json::{Map, Value as Json};
 
 use crate::body::{self, BodyError};
+use crate::budget::{self, Exhausted};
 use crate::definition::Reference;
 use crate::function::{self, Function};
 use crate::limits::Limits;
-use crate::value::{Entries, Value};
+use crate::value::{Entries, Value, json_weight};
 
 /// Values of resources, as they are known at the moment.
 pub trait Lookup {
@@ -108,10 +109,34 @@ impl From<BodyError> for EvaluateError {
     }
 }
 
+impl From<Exhausted> for EvaluateError {
+    fn from(exhausted: Exhausted) -> Self {
+        Self::Value {
+            path: String::new(),
+            message: exhausted.to_string(),
+        }
+    }
+}
+
+/// Runs one evaluation on the budget.
+fn metered<T>(job: impl FnOnce() -> Result<T, EvaluateError>) -> Result<T, EvaluateError> {
+    budget::metered(&Limits::default(), || {
+        // A preview evaluates every definition of a stack on one budget. Evaluations that a
+        // `Lookup` starts belong to the outer one.
+        if budget::depth() == 1 {
+            budget::credit_resource();
+        }
+        budget::spend(0)?;
+        let result = job()?;
+        budget::spend(0)?;
+        Ok(result)
+    })
+}
+
 /// A definition's properties; an error if anything that it refers to is not known.
 pub fn evaluate(body: &[u8], lookup: &dyn Lookup) -> Result<Evaluated, EvaluateError> {
     let (type_name, properties) = body::decode_resource(body)?;
-    let properties = Evaluation::new(lookup, false).entries(properties)?;
+    let properties = metered(|| Evaluation::new(lookup, false).entries(properties))?;
     let found = Findings::in_entries(&properties);
     Ok(Evaluated {
         type_name,
@@ -126,7 +151,7 @@ pub fn evaluate_partial(
     lookup: &dyn Lookup,
 ) -> Result<PartlyEvaluated, EvaluateError> {
     let (type_name, properties) = body::decode_resource(body)?;
-    let properties = Evaluation::new(lookup, true).entries(properties)?;
+    let properties = metered(|| Evaluation::new(lookup, true).entries(properties))?;
     let found = Findings::in_entries(&properties);
     let properties = json_entries(&properties);
     Ok(PartlyEvaluated {
@@ -152,7 +177,7 @@ pub(crate) fn evaluate_value(
     value: Value,
     lookup: &dyn Lookup,
 ) -> Result<EvaluatedOutput, EvaluateError> {
-    let value = Evaluation::new(lookup, true).value(value)?;
+    let value = metered(|| Evaluation::new(lookup, true).value(value))?;
     let mut found = Findings::default();
     found.look(&value, &mut String::new(), false);
     Ok(EvaluatedOutput {
@@ -232,7 +257,9 @@ impl<'a> Evaluation<'a> {
 
     /// A few lines can name a large attribute a thousand times.
     fn gather(&mut self, value: &Value) -> Result<(), EvaluateError> {
-        self.gathered_bytes += value.weight();
+        let weight = value.weight();
+        self.gathered_bytes += weight;
+        function::charge_result(weight, self.gathered_bytes)?;
         let limit = self.limits.gathered_bytes;
         if self.gathered_bytes <= limit {
             return Ok(());
@@ -301,7 +328,10 @@ impl<'a> Evaluation<'a> {
         attribute: Option<&str>,
     ) -> Result<Value, EvaluateError> {
         match known {
-            Some(known) => Ok(Value::from_json(&known.value).marked(known.sensitive)),
+            Some(known) => {
+                budget::spend_bytes(json_weight(&known.value))?;
+                Ok(Value::from_json(&known.value).marked(known.sensitive))
+            }
             None => {
                 let attribute = attribute.map(str::to_owned);
                 self.unknown(EvaluateError::NotKnown(Reference {

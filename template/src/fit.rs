@@ -3,9 +3,10 @@
 
 use serde_json::{Map, Number, Value as Json};
 
+use crate::budget;
 use crate::constraint;
 use crate::evaluate::{EvaluateError, Evaluated, push_pointer};
-use crate::pattern::Patterns;
+use crate::limits::Limits;
 use crate::place::Step;
 use crate::schema::{Kind, Nested, PropertySchema, TypeSchema};
 use crate::value::{Entries, Value};
@@ -37,8 +38,8 @@ impl PathStep {
 }
 
 /// Turns a value into what the schema has. What is pending fits everything.
-pub(crate) struct Fitting<'p> {
-    pub(crate) patterns: &'p mut Patterns,
+#[derive(Default)]
+pub(crate) struct Fitting {
     pub(crate) misfits: Vec<Misfit>,
     path: Vec<PathStep>,
 }
@@ -46,15 +47,10 @@ pub(crate) struct Fitting<'p> {
 /// How many characters of a value a message repeats.
 const SHOWN_CHARACTERS: usize = 40;
 
-impl<'p> Fitting<'p> {
-    pub(crate) fn new(patterns: &'p mut Patterns) -> Self {
-        Self {
-            patterns,
-            misfits: Vec::new(),
-            path: Vec::new(),
-        }
-    }
+/// Misfits that are kept for one value. A list may have a million wrong items.
+const MISFITS_KEPT: usize = 10_000;
 
+impl Fitting {
     fn misfit(&mut self, message: String) {
         self.misfits.push(Misfit {
             path: self.path.clone(),
@@ -65,6 +61,9 @@ impl<'p> Fitting<'p> {
 
     /// The value as the schema has it. Where it does not fit, a misfit is noted.
     pub(crate) fn fit(&mut self, value: Value, schema: &PropertySchema, secret: bool) -> Value {
+        if self.misfits.len() >= MISFITS_KEPT {
+            return Value::Null;
+        }
         let secret = secret || schema.secret;
         match value {
             Value::Sensitive(inner) => return self.fit(*inner, schema, true).marked(true),
@@ -81,7 +80,7 @@ impl<'p> Fitting<'p> {
             (_, _, None) => value,
         };
         for constraint in &schema.constraints {
-            if let Some(misfit) = constraint::misfit(&value, constraint, self.patterns) {
+            if let Some(misfit) = constraint::misfit(&value, constraint) {
                 self.misfit(format!("{} {misfit}", shown(&value, secret)));
             }
         }
@@ -243,6 +242,7 @@ fn converted(value: &Value, kind: Kind) -> Option<Value> {
 }
 
 fn parsed(text: &str) -> Option<Value> {
+    budget::probe_values_in(text).ok()?;
     serde_json::from_str::<Json>(text)
         .ok()
         .map(|json| Value::from_json(&json))
@@ -276,7 +276,13 @@ pub(crate) fn flag_of(word: &str) -> Option<bool> {
 /// Checks properties whose every value is known by now, and brings them into the kinds of their schema: the
 /// engine's part of what the compiler does for literals.
 pub fn fit_evaluated(evaluated: &mut Evaluated, schema: &TypeSchema) -> Result<(), EvaluateError> {
-    let mut patterns = Patterns::default();
+    budget::metered(&Limits::default(), || {
+        fit_properties(evaluated, schema)?;
+        Ok(budget::spend(0)?)
+    })
+}
+
+fn fit_properties(evaluated: &mut Evaluated, schema: &TypeSchema) -> Result<(), EvaluateError> {
     let mut fitted = Map::with_capacity(evaluated.properties.len());
     for (name, json) in std::mem::take(&mut evaluated.properties) {
         let (Some(property), false) = (schema.properties.get(&name), json.is_null()) else {
@@ -289,7 +295,7 @@ pub fn fit_evaluated(evaluated: &mut Evaluated, schema: &TypeSchema) -> Result<(
             .sensitive
             .iter()
             .any(|s| *s == pointer || s.starts_with(&format!("{pointer}/")));
-        let mut fitting = Fitting::new(&mut patterns);
+        let mut fitting = Fitting::default();
         let value = fitting.fit(Value::from_json(&json), property, secret);
         if let Some(misfit) = fitting.misfits.into_iter().next() {
             for step in &misfit.path {
@@ -316,8 +322,7 @@ mod tests {
     use serde_json::json;
 
     fn fitted(value: Json, schema: &PropertySchema) -> Result<Json, String> {
-        let mut patterns = Patterns::default();
-        let mut fitting = Fitting::new(&mut patterns);
+        let mut fitting = Fitting::default();
         let value = fitting.fit(Value::from_json(&value), schema, false);
         match fitting.misfits.first() {
             Some(misfit) => Err(misfit.message.clone()),

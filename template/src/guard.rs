@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value as Json};
 
+use crate::budget;
 use crate::definition::Meta;
 use crate::literal::Reporter;
 use crate::tree::Entry;
@@ -62,6 +63,9 @@ impl Guards {
 
     /// Says in the meta data of a resource what holds for it: everything that is said of a pattern that fits.
     pub(crate) fn fill(&self, resource: &str, meta: &mut Meta) {
+        if budget::spend(self.by_pattern.len()).is_err() {
+            return;
+        }
         for (pattern, guard) in &self.by_pattern {
             if fits(pattern, resource) {
                 meta.hooks.extend(guard.hooks.iter().flatten().cloned());

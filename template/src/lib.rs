@@ -12,8 +12,11 @@
 //! | [`evaluate`](fn@evaluate) | a definition's properties, when what it refers to is known |
 //! | [`evaluate_partial`] | the same for a preview, saying what is unknown |
 //! | [`render_template`] | the stored template as one YAML text |
+//!
+//! Compiling and evaluating are charged to a [`Budget`]: the caller's if it runs one, else a new one for each call.
 
 mod body;
+mod budget;
 mod compile;
 mod condition;
 mod constraint;
@@ -58,6 +61,7 @@ mod value;
 mod yaql;
 
 pub use body::with_sleep;
+pub use budget::{Budget, Exhausted};
 pub use compile::{Input, SourceText, compile, compile_update, inside};
 pub use definition::{
     Compiled, CompiledOutput, CompiledResource, CustomCheck, Definition, DeletionPolicy,
@@ -74,7 +78,8 @@ pub use fit::fit_evaluated;
 pub use graph::Needs;
 pub use limits::{Allowance, Limits};
 pub use listed::{
-    condition_functions, document, functions, older_functions, older_versions, today, versions,
+    condition_functions, declared_parameters, document, functions, older_functions, older_versions,
+    today, versions,
 };
 pub use locate::{Places, Step};
 pub use moved::Moved;

@@ -2,7 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
-/// Bounds that are checked while a text is read and while it is compiled. Passing one is an error,
+/// Limits that are checked while a document is parsed and compiled. Exceeding a limit is an error,
 /// never a truncation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
@@ -31,6 +31,12 @@ pub struct Limits {
     pub list_items: usize,
     /// Dependencies that are found though the template does not write them, and what it takes to look for them.
     pub unwritten_dependencies: usize,
+    /// Steps of one [`Budget`](crate::Budget), beside those that each resource adds. The default is
+    /// about ten seconds of work.
+    pub steps: u64,
+    /// Bytes of intermediate values in one [`Budget`](crate::Budget), beside those that each resource
+    /// adds. Syntax trees and compiled definitions have their own limits.
+    pub working_bytes: usize,
     /// Problems that are listed; the rest are only counted.
     pub problems: usize,
     /// Whom to ask before memory is used for more.
@@ -79,6 +85,12 @@ const MIB: usize = 1 << 20;
 impl Limits {
     /// As much [`nesting`](Self::nesting) as can be had: reading recurses this deep, on a stack of a thread's usual size.
     pub const NESTING_MOST: usize = 1024;
+
+    /// Returns the limit on the resources in all nested templates and groups of a stack. It is twice
+    /// [`resources`](Self::resources), because a member that is a template counts beside its content.
+    pub fn expanded_resources(&self) -> usize {
+        self.resources.saturating_mul(2)
+    }
 }
 
 impl Default for Limits {
@@ -96,6 +108,8 @@ impl Default for Limits {
             gathered_bytes: 256 * MIB,
             list_items: 1_000_000,
             unwritten_dependencies: 10_000_000,
+            steps: 100_000_000,
+            working_bytes: 1024 * MIB,
             problems: 100,
             memory: Allowance::default(),
         }

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value as Json};
 
 use crate::{
-    condition,
+    budget, condition,
     function::Function,
     head,
     limits::Limits,
@@ -44,6 +44,23 @@ pub fn older_functions() -> &'static [&'static str] {
 /// # Errors
 /// It can't be read; says where.
 pub fn today(text: &str, limits: &Limits) -> Result<Json, String> {
+    charged_json(translated(text, limits)?.root())
+}
+
+/// Returns the `parameters` section of a template in any form, or null if there is none.
+///
+/// # Errors
+/// The template cannot be parsed.
+pub fn declared_parameters(text: &str, limits: &Limits) -> Result<Json, String> {
+    budget::metered(limits, || {
+        budget::credit(text.len() as u64);
+        let tree = translated(text, limits)?;
+        let section = tree.root().get("parameters");
+        section.map_or(Ok(Json::Null), charged_json)
+    })
+}
+
+fn translated(text: &str, limits: &Limits) -> Result<Tree, String> {
     let tree = read(text, limits)?;
     let mut collector = Collector::new(limits.problems);
     let source = collector.source("template");
@@ -51,13 +68,19 @@ pub fn today(text: &str, limits: &Limits) -> Result<Json, String> {
         collector: &mut collector,
         source,
     };
-    match in_todays_words(tree, limits, &mut reporter) {
-        Some(tree) => Ok(json(tree.root())),
-        None => Err(collector.finish().map_or_else(
+    let translated = budget::metered(limits, || in_todays_words(tree, limits, &mut reporter));
+    translated.ok_or_else(|| {
+        collector.finish().map_or_else(
             |problems| problems.to_string(),
             |_| "it can't be read".to_owned(),
-        )),
-    }
+        )
+    })
+}
+
+/// Converts a node for the caller, whose budget pays for the memory until the request ends.
+fn charged_json(node: NodeRef<'_>) -> Result<Json, String> {
+    budget::retain(node.footprint())?;
+    Ok(json(node))
 }
 
 /// A template or environment as JSON, without a look at what it says.
@@ -65,7 +88,7 @@ pub fn today(text: &str, limits: &Limits) -> Result<Json, String> {
 /// # Errors
 /// It can't be read; says where.
 pub fn document(text: &str, limits: &Limits) -> Result<Json, String> {
-    Ok(json(read(text, limits)?.root()))
+    charged_json(read(text, limits)?.root())
 }
 
 /// The most that is kept of a template beside what it says in today's words: as much as Heat takes.
@@ -77,7 +100,9 @@ pub(crate) fn older_text(tree: &Tree) -> Option<String> {
     let is_older = |(key, _): &(&str, &str)| root.get(key).is_some();
     let is_older =
         root.get("heat_template_version").is_none() && older::VERSIONS.iter().any(is_older);
-    let text = is_older.then(|| json(root).to_string())?;
+    // Every node takes at least one byte of JSON, so a larger tree need not be converted.
+    let may_fit = root.span() as usize <= OLDER_BYTES;
+    let text = (is_older && may_fit).then(|| json(root).to_string())?;
     (text.len() <= OLDER_BYTES).then_some(text)
 }
 

@@ -1,10 +1,12 @@
 //! Compiles outputs. Knows folding, no types.
 
 use crate::body;
+use crate::budget;
 use crate::condition::{Conditions, Decided, holds};
 use crate::definition::CompiledOutput;
 use crate::fold::{Folder, Scope, Uses};
 use crate::literal::Reporter;
+use crate::nested::references_bytes;
 use crate::place::{Place, Step};
 use crate::problem::{Collector, SourceId};
 use crate::tree::{Entry, NodeKind};
@@ -29,6 +31,10 @@ pub(crate) fn compile<'a>(
         uses: Uses::default(),
         constant: None,
     };
+    if let Err(exhausted) = budget::probe(entry.value.footprint()) {
+        folder.error(entry.key, exhausted);
+        return None;
+    }
     let Some(keys) = entry.value.entries() else {
         folder.error(
             entry.value,
@@ -81,8 +87,13 @@ pub(crate) fn compile<'a>(
     uses.parameters.extend(found.parameters);
     uses.files.extend(found.files);
     uses.written.extend(found.written);
-    let references = found.references.into_iter().collect();
+    let references: Vec<_> = found.references.into_iter().collect();
     let body = body::encode_output(&folded.ok()?);
+    if let Err(exhausted) = budget::retain(body.len() + references_bytes(&references)) {
+        let path = format!("outputs.{}", entry.name());
+        collector.error(source, entry.key.position(), path, exhausted);
+        return None;
+    }
     Some(CompiledOutput {
         name: entry.name().to_owned(),
         description,

@@ -1,10 +1,14 @@
 //! Patterns of `allowed_pattern`, as Heat has them: those of Python's `re`. Knows no constraints and no parameters.
 
+mod cost;
 mod python;
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
+pub(crate) use cost::{Linear, PatternCache};
 use python::translated;
+
+use crate::budget;
 
 /// How often a pattern may go back and try something else, for one text. Passwords take some dozens.
 const STEPS_MOST: usize = 10_000;
@@ -15,44 +19,71 @@ const PATTERN_MOST: usize = 1 << 10;
 /// Bytes of each part of a compiled pattern that does not go back, and instructions of the rest.
 const COMPILED_MOST: usize = 1 << 20;
 const INSTRUCTIONS_MOST: usize = 20_000;
+/// Memory of a backtracking pattern for each byte of its source, in bytes.
+const BACKTRACKING_BYTES: usize = 16 << 10;
+/// Budget steps of a backtracking match for each byte of the text.
+const BACKTRACKING_STEPS: usize = 16;
 
-/// Compiled patterns: a type's pattern is used by every resource of it.
-#[derive(Debug, Default)]
-pub(crate) struct Patterns(BTreeMap<String, Result<Pattern, String>>);
-
-impl Patterns {
-    pub(crate) fn compile(&mut self, pattern: &str) -> Result<&Pattern, String> {
-        if !self.0.contains_key(pattern) {
-            let compiled =
-                Pattern::new(pattern).map_err(|why| format!("the pattern cannot be used: {why}"));
-            self.0.insert(pattern.to_owned(), compiled);
-        }
-        self.0[pattern].as_ref().map_err(Clone::clone)
+/// Compiles a pattern that is searched for anywhere in a text, without look-around and
+/// back-references. Also returns the bytes that were allocated, which is zero for a cached pattern.
+pub(crate) fn searching(pattern: &str, flags: &str) -> Result<(Arc<Linear>, usize), String> {
+    let pattern = format!("{flags}{}", translated(pattern));
+    let cached = budget::with_patterns(|cache| cache.searching.get(&pattern).cloned());
+    if let Some(cached) = cached.flatten() {
+        return Ok((cached, 0));
     }
+    let compiled = Linear::compile(&pattern)?;
+    let compiled = Arc::new(compiled.map_err(|why| unusable(&last_line(&why)))?);
+    let bytes = compiled.bytes;
+    budget::with_patterns(|cache| {
+        cache.make_room(bytes);
+        cache.searching.insert(pattern, Arc::clone(&compiled));
+    });
+    Ok((compiled, bytes))
 }
 
-/// A pattern that is looked for anywhere in a text, in a time in proportion to that: without look-around and back-references.
-pub(crate) fn searching(pattern: &str, flags: &str) -> Result<regex::Regex, String> {
-    let pattern = format!("{flags}{}", translated(pattern));
-    let compiled = regex::Regex::new(&pattern);
-    compiled.map_err(|why| format!("the pattern cannot be used: {}", last_line(&why)))
+fn unusable(why: &str) -> String {
+    format!("the pattern cannot be used: {why}")
 }
 
 /// A pattern that matches the whole of a text or nothing.
 #[derive(Debug)]
 pub(crate) enum Pattern {
     /// Takes time in proportion to the text.
-    Linear(regex::Regex),
+    Linear(Linear),
     /// Has look-around or back-references, for which it may have to try every way to match.
     GoesBack(fancy_regex::Regex),
 }
 
 impl Pattern {
+    /// Compiles a pattern, or returns it from the cache of the current budget.
+    pub(crate) fn compile(pattern: &str) -> Result<Arc<Self>, String> {
+        budget::spend_bytes(pattern.len())?;
+        let cached = budget::with_patterns(|cache| cache.whole.get(pattern).cloned());
+        if let Some(cached) = cached.flatten() {
+            return Ok(cached);
+        }
+        let compiled = Arc::new(Self::new(pattern).map_err(|why| unusable(&why))?);
+        budget::with_patterns(|cache| {
+            cache.make_room(match &*compiled {
+                Self::Linear(linear) => linear.bytes,
+                Self::GoesBack(_) => pattern.len() * BACKTRACKING_BYTES,
+            });
+            cache
+                .whole
+                .insert(pattern.to_owned(), Arc::clone(&compiled));
+        });
+        Ok(compiled)
+    }
+
     fn new(pattern: &str) -> Result<Self, String> {
         let pattern = translated(pattern);
         let whole = format!("^(?:{pattern})$");
         // By itself too: `a)|(?:b` is a pattern only between other brackets.
-        let linear = regex::Regex::new(&pattern).and_then(|_| regex::Regex::new(&whole));
+        let linear = match Linear::compile(&pattern)? {
+            Ok(_) => Linear::compile(&whole)?,
+            invalid => invalid,
+        };
         let why_not = match linear {
             Ok(linear) => return Ok(Self::Linear(linear)),
             Err(error) => error,
@@ -63,6 +94,8 @@ impl Pattern {
                 last_line(&why_not)
             ));
         }
+        budget::probe(pattern.len() * BACKTRACKING_BYTES)?;
+        budget::spend(pattern.len() * BACKTRACKING_BYTES / cost::COMPILED_BYTES_PER_STEP)?;
         going_back(&pattern)
             .and_then(|_| going_back(&whole))
             .map(Self::GoesBack)
@@ -71,6 +104,10 @@ impl Pattern {
 
     /// Whether the whole text matches; an error if that takes too long to find out.
     pub(crate) fn matches(&self, text: &str) -> Result<bool, String> {
+        match self {
+            Self::Linear(regex) => regex.charge_search(text)?,
+            Self::GoesBack(_) => budget::spend(text.len().min(TEXT_MOST) * BACKTRACKING_STEPS)?,
+        }
         match self {
             Self::Linear(regex) => Ok(regex.is_match(text)),
             Self::GoesBack(_) if text.len() > TEXT_MOST => Err(format!(

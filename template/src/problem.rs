@@ -4,6 +4,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use crate::budget;
+
 /// A place in a source text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
@@ -96,6 +98,11 @@ const SUGGESTION_CANDIDATES: usize = 10_000;
 /// Similarity (Jaro-Winkler) from which on two words are taken to be meant the same.
 const SUGGESTION_SIMILARITY: f64 = 0.8;
 
+/// Longest word that gets or becomes a suggestion, in bytes: comparing two words is quadratic.
+const SUGGESTION_BYTES: usize = 256;
+/// Longest message or path of a problem, in bytes: both may quote values of many megabytes.
+const MESSAGE_BYTES: usize = 16 << 10;
+
 /// Gathers problems; bounded.
 #[derive(Debug)]
 pub(crate) struct Collector {
@@ -107,6 +114,10 @@ pub(crate) struct Collector {
     listed: usize,
     /// The resources around what is looked at.
     within: String,
+    /// The error that reports the exhausted budget. Later problems are only its consequences.
+    over_budget: Option<Problem>,
+    /// Whether `over_budget` names an include cycle.
+    names_cycle: bool,
 }
 
 /// Index of a source text in its collector.
@@ -126,6 +137,8 @@ impl Collector {
             warnings: 0,
             listed,
             within: String::new(),
+            over_budget: None,
+            names_cycle: false,
         }
     }
 
@@ -232,6 +245,16 @@ impl Collector {
         suggestion: Option<String>,
         severity: Severity,
     ) {
+        if let Err(exhausted) = budget::spend_bytes(message.len() + path.len()) {
+            if self.over_budget.is_none() {
+                self.over_budget = Some(Problem {
+                    message: exhausted.to_string(),
+                    ..self.place(source, position, truncated(path))
+                });
+            }
+            self.errors += 1;
+            return;
+        }
         match severity {
             Severity::Error => self.errors += 1,
             Severity::Warning => self.warnings += 1,
@@ -240,12 +263,27 @@ impl Collector {
             return;
         }
         let problem = Problem {
-            message,
+            message: truncated(message),
             suggestion,
             severity,
-            ..self.place(source, position, path)
+            ..self.place(source, position, truncated(path))
         };
         self.held.push((source.0, problem));
+    }
+
+    /// Counts an error whose cause has been reported already.
+    pub(crate) fn repeat_error(&mut self) {
+        self.errors += 1;
+    }
+
+    /// Adds the include cycle in which the budget ran out to that error, unless it names one already.
+    pub(crate) fn blame_cycle(&mut self, cycle: impl FnOnce() -> Option<String>) {
+        if let (Some(problem), false) = (&mut self.over_budget, self.names_cycle)
+            && let Some(cycle) = cycle()
+        {
+            problem.message = format!("include cycle {cycle}: {}", problem.message);
+            self.names_cycle = true;
+        }
     }
 
     /// A place for an error that is still to be worded.
@@ -268,13 +306,16 @@ impl Collector {
         }
     }
 
-    /// How many errors there are so far.
+    /// Returns the number of errors so far. An exhausted budget counts as one.
     pub(crate) fn errors(&self) -> usize {
-        self.errors
+        self.errors + usize::from(budget::exhausted().is_some())
     }
 
     /// The errors if there are any (with the warnings among them), else the warnings.
     pub(crate) fn finish(mut self) -> Result<Vec<Problem>, Problems> {
+        if budget::exhausted().is_some() && !self.sources.is_empty() {
+            self.error(SourceId(0), Position::default(), String::new(), "");
+        }
         self.held.sort_by(|(a, p), (b, q)| {
             (a, p.line, p.column, p.severity).cmp(&(b, q.line, q.column, q.severity))
         });
@@ -284,6 +325,8 @@ impl Collector {
             next.within.clone_from(&first.within);
             next == first
         });
+        // First, so that the limit on listed problems never drops it.
+        list.splice(0..0, self.over_budget);
         if self.errors == 0 {
             list.truncate(self.listed);
             return Ok(list);
@@ -298,8 +341,19 @@ impl Collector {
     }
 }
 
+fn truncated(text: String) -> String {
+    match text.len() > MESSAGE_BYTES {
+        true => format!("{}…", &text[..text.floor_char_boundary(MESSAGE_BYTES)]),
+        false => text,
+    }
+}
+
 /// The known word most like `word`, if any is like it enough.
 pub(crate) fn nearest<'w>(word: &str, known: impl Iterator<Item = &'w str>) -> Option<String> {
+    if word.len() > SUGGESTION_BYTES {
+        return None;
+    }
+    let known = known.filter(|candidate| candidate.len() <= SUGGESTION_BYTES);
     let lower: String = word.chars().map(narrow).collect::<String>().to_lowercase();
     let mut best: Option<(f64, &str)> = None;
     for candidate in known.take(SUGGESTION_CANDIDATES) {

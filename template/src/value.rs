@@ -170,6 +170,20 @@ impl Value {
     }
 }
 
+/// Estimates the memory of a JSON value, in bytes, like [`Value::weight`].
+pub(crate) fn json_weight(json: &Json) -> usize {
+    let within = match json {
+        Json::String(text) => text.len(),
+        Json::Array(items) => items.iter().map(json_weight).sum(),
+        Json::Object(entries) => entries
+            .iter()
+            .map(|(key, value)| size_of::<String>() + key.len() + json_weight(value))
+            .sum(),
+        Json::Null | Json::Bool(_) | Json::Number(_) => 0,
+    };
+    size_of::<Json>() + within
+}
+
 /// Text of a float as Python and YAML 1.1 write it.
 pub(crate) fn float_text(value: f64) -> String {
     if value == 0.0 {

@@ -4,6 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
 use super::{Folded, Folder};
+use crate::budget;
 use crate::condition::{Decided, holds};
 use crate::files;
 use crate::function::{self, Function};
@@ -34,7 +35,7 @@ impl<'t> Folder<'_, 't, '_> {
                 let get = |folder: &mut Self, entry| folder.get_file(entry, schema);
                 self.put_in(entry, get).map(Some)
             }
-            Function::ResourceFacade => self.facade(entry).map(Some),
+            Function::ResourceFacade => self.put_in(entry, Self::facade).map(Some),
             Function::GetResource => self.get_resource(entry).map(Some),
             Function::GetAttr => self.get_attr(entry).map(Some),
             _ => {
@@ -57,8 +58,15 @@ impl<'t> Folder<'_, 't, '_> {
             // That was told.
             return Err(Reported);
         }
+        if let Err(exhausted) = budget::spend(0) {
+            return Err(self.error(entry.key, exhausted));
+        }
         let value = make(self, entry)?;
-        self.uses.gathered_bytes += value.weight();
+        let weight = value.weight();
+        self.uses.gathered_bytes += weight;
+        if let Err(exhausted) = function::charge_result(weight, self.uses.gathered_bytes) {
+            return Err(self.error(entry.key, exhausted));
+        }
         match self.uses.gathered_bytes > limit {
             true => {
                 let message =
@@ -377,11 +385,13 @@ impl<'t> Folder<'_, 't, '_> {
             };
         }
         let value = Value::from_json(&parameter.value).marked(parameter.hidden);
-        Ok(if path.is_empty() {
-            value
-        } else {
-            function::select_parameter(&value, path)
-        })
+        if path.is_empty() {
+            return Ok(value);
+        }
+        // The whole value was copied, but the caller only charges for the selected part.
+        budget::spend_bytes(value.weight())
+            .map_err(|exhausted| self.error(entry.key, exhausted))?;
+        Ok(function::select_parameter(&value, path))
     }
 
     /// A mode counts as it is written, and of a parameter only what was read is known.

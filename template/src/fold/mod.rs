@@ -64,6 +64,8 @@ pub(crate) struct Uses {
     pub(crate) written: Vec<u32>,
     /// Bytes of what was put in the place of functions so far.
     gathered_bytes: usize,
+    /// Bytes of the maps that `get_attr` without an attribute name has produced so far.
+    attribute_bytes: usize,
 }
 
 impl Uses {

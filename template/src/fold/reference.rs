@@ -2,12 +2,15 @@
 
 use super::{Folder, Neighbour};
 use crate::definition::Reference;
-use crate::function::Function;
+use crate::function::{self, Function};
 use crate::nested::OF_MEMBER;
 use crate::problem::Reported;
 use crate::schema::TypeSchema;
 use crate::tree::Entry;
 use crate::value::{Entries, Value};
+
+/// Memory of a `get_attr` call beside the names in it, in bytes.
+const ATTRIBUTE_CALL_BYTES: usize = 400;
 
 impl<'a> Neighbour<'a> {
     /// None if its type is not known.
@@ -163,6 +166,15 @@ impl<'a, 't> Folder<'a, 't, '_> {
         if schema.any_attribute && schema.attributes.is_empty() {
             return Err(self.error(entry.value, format!("the type of {resource:?} does not name its attributes: name the one that is meant")));
         }
+        let each = ATTRIBUTE_CALL_BYTES + 2 * resource.len();
+        let bytes: usize = schema
+            .attributes
+            .keys()
+            .map(|name| each + 3 * name.len())
+            .sum();
+        self.uses.attribute_bytes += bytes;
+        let charged = function::charge_result(bytes, self.uses.attribute_bytes);
+        charged.map_err(|exhausted| self.error(entry.key, exhausted))?;
         let mut all = Entries::new();
         for attribute in schema.attributes.keys() {
             self.uses.references.insert(Reference {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::same;
+use super::{ResultSize, same};
 use crate::limits::Limits;
 use crate::value::{Entries, Value, json_text, number_text};
 
@@ -105,7 +105,7 @@ fn map_or_empty(value: Option<&Value>) -> Result<Entries, String> {
     }
 }
 
-pub(super) fn map_replace(arguments: &Value) -> Result<Value, String> {
+pub(super) fn map_replace(arguments: &Value, limits: &Limits) -> Result<Value, String> {
     let (input, replacements) = two(arguments)?;
     let input = map_or_empty(Some(input))?;
     let replacements = map_or_empty(Some(replacements))?;
@@ -118,6 +118,7 @@ pub(super) fn map_replace(arguments: &Value) -> Result<Value, String> {
     let keys = map_or_empty(replacements.get("keys"))?;
     let values = map_or_empty(replacements.get("values"))?;
     let mut replaced = Entries::new();
+    let mut size = ResultSize::new(limits);
     for (key, value) in &input {
         let name = match keys.get(key) {
             None | Some(Value::Null) => key.clone(),
@@ -130,6 +131,7 @@ pub(super) fn map_replace(arguments: &Value) -> Result<Value, String> {
         let value = scalar_key(value)
             .and_then(|text| values.get(&text))
             .unwrap_or(value);
+        size.add(value.weight())?;
         replaced.insert(name, value.clone());
     }
     Ok(Value::Map(replaced))

@@ -15,6 +15,7 @@ mod query;
 mod repeat;
 mod text;
 
+use crate::budget::{self, Charged};
 use crate::limits::Limits;
 use crate::value::Value;
 
@@ -69,7 +70,7 @@ functions! {
     StrSplit = "str_split", check: text::check_split, compute: Some(|given, limits| text::split(&given, limits));
     MakeUrl = "make_url", check: make_url::check, compute: Some(|given, _| make_url::make_url(&given));
     MapMerge = "map_merge", check: collection::check_list, compute: Some(|given, _| collection::map_merge(given));
-    MapReplace = "map_replace", check: collection::check_two, compute: Some(|given, _| collection::map_replace(&given));
+    MapReplace = "map_replace", check: collection::check_two, compute: Some(|given, limits| collection::map_replace(&given, limits));
     ListConcat = "list_concat", check: collection::check_list,
         compute: Some(|given, limits| collection::list_concat(given, false, limits));
     ListConcatUnique = "list_concat_unique", check: collection::check_list,
@@ -184,7 +185,9 @@ pub(crate) fn misspelt(name: &str) -> Option<&'static str> {
     const LETTERS: usize = 7;
     /// From this length on two slips are one mistake, if the first word is right: `cert_file` is not meant as `get_file`.
     const LETTERS_FOR_TWO: usize = 9;
-    if name.len() < LETTERS || !name.contains('_') {
+    /// No function has a name that is nearly this long.
+    const MAX_LETTERS: usize = 32;
+    if !(LETTERS..=MAX_LETTERS).contains(&name.len()) || !name.contains('_') {
         return None;
     }
     Function::names()
@@ -226,6 +229,7 @@ pub(crate) fn apply(
     mut arguments: Value,
     limits: &Limits,
 ) -> Result<Value, String> {
+    budget::spend_bytes(arguments.weight())?;
     check_form(function, &arguments)?;
     let keeps_marks = matches!(function, Function::MapMerge | Function::ListConcat);
     let sensitive = !keeps_marks && arguments.strip();
@@ -240,6 +244,38 @@ pub(crate) fn apply(
         Ok(value) => Ok(value.marked(sensitive)),
         Err(message) if sensitive => Err(without_quoted(&message)),
         Err(message) => Err(message),
+    }
+}
+
+/// Charges a function result of `bytes`. `gathered` is the size of all results in the definition.
+pub(crate) fn charge_result(bytes: usize, gathered: usize) -> Charged {
+    /// The results also exist as the next function's result, and as the encoded definition.
+    const COPIES: usize = 3;
+    budget::spend_bytes(bytes)?;
+    budget::probe(gathered.saturating_mul(COPIES))
+}
+
+/// Accounts for a result that can be larger than the arguments, before its parts are allocated.
+struct ResultSize {
+    bytes: usize,
+    limit: usize,
+}
+
+impl ResultSize {
+    fn new(limits: &Limits) -> Self {
+        Self {
+            bytes: 0,
+            limit: limits.gathered_bytes,
+        }
+    }
+
+    fn add(&mut self, bytes: usize) -> Result<(), String> {
+        self.bytes = self.bytes.saturating_add(bytes);
+        if self.bytes > self.limit {
+            return Err(format!("the result is larger than {} bytes", self.limit));
+        }
+        budget::spend_bytes(bytes)?;
+        Ok(budget::probe(self.bytes)?)
     }
 }
 

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::budget;
 use crate::limits::Limits;
 use crate::tree::Tree;
 use crate::value::{Entries, Value};
@@ -66,6 +67,7 @@ fn read_json(text: &str, limits: &Limits) -> Result<Value, String> {
     if !text.trim_start().starts_with(['[', '{']) || Tree::read(text, limits).is_err() {
         return Err(refused());
     }
+    budget::probe_values_in(text)?;
     let json = serde_json::from_str(text).map_err(|_| refused())?;
     Ok(Value::from_json(&json))
 }

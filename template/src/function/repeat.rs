@@ -1,5 +1,7 @@
 //! `repeat`.
 
+use super::ResultSize;
+use crate::budget::{self, KEYS_PER_STEP};
 use crate::limits::Limits;
 use crate::value::{Entries, Value, json_text, number_text};
 
@@ -60,6 +62,8 @@ pub(super) fn repeat(arguments: &Value, limits: &Limits) -> Result<Value, String
         template,
         limits,
         bytes: 0,
+        size: ResultSize::new(limits),
+        template_weight: template.weight(),
         made: Vec::new(),
     };
     if permutations {
@@ -85,6 +89,8 @@ struct Copies<'a> {
     limits: &'a Limits,
     /// Bytes of text made so far.
     bytes: usize,
+    size: ResultSize,
+    template_weight: usize,
     made: Vec<Value>,
 }
 
@@ -132,6 +138,8 @@ impl Copies<'_> {
     }
 
     fn push(&mut self, chosen: &[&Value]) -> Result<(), String> {
+        budget::spend(chosen.len() / KEYS_PER_STEP)?;
+        self.size.add(self.template_weight)?;
         let copy = self.copy(self.template, chosen)?;
         self.made.push(copy);
         Ok(())
@@ -144,6 +152,8 @@ impl Copies<'_> {
                 if let Some(at) = self.names.iter().position(|name| name == text)
                     && !matches!(chosen[at], Value::Text(_))
                 {
+                    budget::spend(at / KEYS_PER_STEP)?;
+                    self.size.add(chosen[at].weight() - size_of::<Value>())?;
                     return Ok(chosen[at].clone());
                 }
                 self.replaced(text, chosen).map(Value::Text)
@@ -170,14 +180,23 @@ impl Copies<'_> {
             if name.is_empty() {
                 return Err("a placeholder must not be empty".to_owned());
             }
-            if replaced.contains(name) {
-                replaced = replaced.replace(name, &item_text(value));
-            }
-            if replaced.len() > self.limits.scalar_bytes {
+            budget::spend_bytes(replaced.len())?;
+            let count = replaced.matches(name).count();
+            let item = match count {
+                0 => String::new(),
+                _ => item_text(value),
+            };
+            // Checked first, because the result can be as long as the product of both lengths.
+            let kept = replaced.len() - count * name.len();
+            if kept.saturating_add(count.saturating_mul(item.len())) > self.limits.scalar_bytes {
                 return Err(format!(
                     "makes text longer than {} bytes",
                     self.limits.scalar_bytes
                 ));
+            }
+            if count > 0 {
+                budget::spend(count)?;
+                replaced = replaced.replace(name, &item);
             }
         }
         self.bytes += replaced.len();

@@ -1,5 +1,6 @@
 //! Functions that make text: `str_replace` and its strict kin, `list_join`, `str_split`.
 
+use crate::budget::{self, Exhausted};
 use crate::limits::Limits;
 use crate::value::{Entries, Value, json_text, number_text};
 
@@ -61,7 +62,7 @@ pub(super) fn replace(
         ));
     }
     let (keys, values) = replacements(params, strictness)?;
-    let (pieces, found) = cut(template, &keys);
+    let (pieces, found) = cut(template, &keys)?;
     if strictness != Strictness::Lenient {
         let missing: Vec<String> = keys
             .iter()
@@ -143,13 +144,19 @@ impl<'a> Piece<'a> {
 }
 
 /// Cuts the template at the placeholders; says which of them were found.
-fn cut<'a>(template: &'a str, keys: &[&str]) -> (Vec<Piece<'a>>, Vec<bool>) {
+fn cut<'a>(template: &'a str, keys: &[&str]) -> Result<(Vec<Piece<'a>>, Vec<bool>), Exhausted> {
     let mut pieces = vec![Piece::Raw(template)];
     let mut found = vec![false; keys.len()];
     for (number, key) in keys.iter().enumerate() {
-        if !template.contains(key) {
+        budget::spend_bytes(template.len())?;
+        let count = template.matches(key).count();
+        if count == 0 {
             continue;
         }
+        // Each match adds up to two pieces, and the old list is freed last.
+        let piece_bytes = 2 * (pieces.len() + count) * size_of::<Piece<'_>>();
+        budget::probe(piece_bytes)?;
+        budget::spend_bytes(piece_bytes)?;
         let mut next = Vec::with_capacity(pieces.len());
         for piece in pieces {
             let Piece::Raw(text) = piece else {
@@ -168,7 +175,7 @@ fn cut<'a>(template: &'a str, keys: &[&str]) -> (Vec<Piece<'a>>, Vec<bool>) {
         }
         pieces = next;
     }
-    (pieces, found)
+    Ok((pieces, found))
 }
 
 pub(super) fn check_join(arguments: &Value) -> Result<(), String> {
@@ -280,6 +287,7 @@ pub(super) fn split(arguments: &Value, limits: &Limits) -> Result<Value, String>
             limits.list_items
         ));
     }
+    budget::spend(parts.len())?;
     let Some(index) = items.get(2) else {
         return Ok(Value::List(
             parts

@@ -6,20 +6,19 @@ use std::sync::Arc;
 use serde_json::Value as Json;
 
 use super::batches::After;
+use super::cost::{member_bytes, member_count};
+use super::cycle::{depth_error, include_cycle};
 use super::group::{Before, Group, Member, REMOVAL_POLICIES};
 use super::join::{self, Has, Joint, references_in};
 use super::known::keep_group_state;
 use super::template::{Loaded, output};
 use super::{Around, HIDDEN_WITHIN, LEVELS, Level, Nest};
 use crate::body::write_text;
+use crate::budget;
 use crate::compile::{Nobody, Whole, decide};
-use crate::definition::{
-    CompiledResource, CustomCheck, Definition, DeletionPolicy, Fragment, Meta, ParameterValue,
-    Placement, Reference,
-};
+use crate::definition::{CompiledResource, CustomCheck, Fragment, Meta, ParameterValue};
 use crate::fold::{Scope, Uses};
 use crate::literal::Reporter;
-use crate::order::needed;
 use crate::problem::Position;
 use crate::resource::{ANYTHING, Outline, ResourceCompiler, Said, State};
 use crate::tree::Entry;
@@ -73,7 +72,7 @@ pub(super) struct Stem<'t> {
     /// Where it is written, or the group that it is in.
     pub(super) entry: Entry<'t>,
     position: Position,
-    depends_on: BTreeSet<String>,
+    pub(super) depends_on: BTreeSet<String>,
     pub(super) meta: Arc<Meta>,
     update_policy: Json,
 }
@@ -122,10 +121,8 @@ impl<'a> ResourceCompiler<'a, '_> {
         uses: &mut Uses,
     ) -> Option<()> {
         if scope.level.depth >= LEVELS {
-            let message = format!(
-                "there are {LEVELS} templates and groups around it, and no more are taken: does one contain itself?"
-            );
-            self.tell(stem, "", message);
+            self.tell(stem, "", depth_error(nest, scope));
+            self.templates.stop_expanding();
             return None;
         }
         if let Nest::Stack = nest {
@@ -137,6 +134,7 @@ impl<'a> ResourceCompiler<'a, '_> {
             .values()
             .for_each(|value| references_in(value, &mut given));
         if let Nest::Template(loaded) = nest {
+            self.charged(budget::spend(loaded.included.len()), stem.entry)?;
             // Another value may need those that are not used now.
             let included = loaded.included.iter();
             uses.files
@@ -274,6 +272,7 @@ impl<'a> ResourceCompiler<'a, '_> {
         grown: &mut Grown,
         uses: &mut Uses,
     ) -> Option<Has> {
+        self.charged(budget::spend_bytes(loaded.footprint), stem.entry)?;
         let sections = loaded.sections()?;
         if loaded.hides() {
             let said = ParameterValue {
@@ -289,6 +288,12 @@ impl<'a> ResourceCompiler<'a, '_> {
         grown
             .custom_checks
             .append(&mut parameters.take_custom_checks());
+        if self.templates.has_stopped() {
+            self.collector.repeat_error();
+            return None;
+        }
+        let _parameters = budget::hold(parameters.weight()).ok()?;
+        let errors_before = self.collector.errors();
         let path = format!("{}/", stem.name);
         let stack_name = stem.stack_name(scope);
         let own = stem.own_name(scope);
@@ -328,6 +333,11 @@ impl<'a> ResourceCompiler<'a, '_> {
         let outputs = whole.compile(&mut compiler, grown, &mut used);
         let (bytes, is_out_of_memory) = (compiler.compiled_bytes, compiler.is_out_of_memory);
         self.collector.leave(outer);
+        if self.collector.errors() > errors_before {
+            self.templates.record_failure();
+            let cycle = || include_cycle(around.outer, around.path, scope.files);
+            self.collector.blame_cycle(cycle);
+        }
         self.compiled_bytes = bytes;
         self.is_out_of_memory |= is_out_of_memory;
         // All files belong to the resource that is written in the stack's template.
@@ -343,12 +353,12 @@ impl<'a> ResourceCompiler<'a, '_> {
         if let Some(wanted) = self.around.wanted {
             wanted.note(&stem.name, loaded, &parameters, &outputs);
         }
-        let outputs = outputs.into_iter();
-        Some(Has::Outputs(
-            outputs
-                .map(|found| (found.name, output(&found.body)))
-                .collect(),
-        ))
+        let outputs = outputs.into_iter().map(|found| {
+            let value = output(&found.body);
+            budget::retain(value.weight()).ok()?;
+            Some((found.name, value))
+        });
+        Some(Has::Outputs(outputs.collect::<Option<_>>()?))
     }
 
     fn group(
@@ -370,6 +380,13 @@ impl<'a> ResourceCompiler<'a, '_> {
             deployed: deployed.groups,
             most: scope.limits.resources.saturating_sub(grown.resources.len()),
         };
+        // `members` rejects a larger count without allocating anything.
+        let count = member_count(properties, self.around.previous, &stem.name);
+        let count = if count > before.most { 0 } else { count };
+        let bytes = count.saturating_mul(member_bytes(properties));
+        self.charged(budget::admit(count, true), stem.entry)?;
+        let _members = budget::hold(bytes).ok()?;
+        self.charged(budget::spend_bytes(bytes), stem.entry)?;
         let found = match group.members(properties, &stem.update_policy, &before) {
             Ok(found) => found,
             Err((property, message)) => {
@@ -515,43 +532,6 @@ impl Stem<'_> {
         let own = self.name.strip_prefix(scope.level.path);
         own.unwrap_or(&self.name)
     }
-
-    /// Lets what it stands for wait for what it waits for itself, and be as it says. `given`: what its properties refer to. Who uses
-    /// such a value waits for it; for one that nobody uses all wait, as in Heat.
-    fn bind(
-        &self,
-        resources: &mut [CompiledResource],
-        given: &BTreeSet<Reference>,
-    ) -> BTreeSet<String> {
-        let definitions = resources.iter().filter_map(|it| it.definition.as_ref());
-        let used: BTreeSet<&str> = definitions
-            .flat_map(|definition| definition.references.iter())
-            .map(|reference| reference.resource.as_str())
-            .filter(|name| given.iter().any(|given| given.resource == *name))
-            .collect();
-        let unused = given.iter().map(|given| &given.resource);
-        let unused = unused.filter(|name| !used.contains(name.as_str()));
-        let before: BTreeSet<String> = unused.chain(&self.depends_on).cloned().collect();
-        let is_plain = *self.meta == Meta::default();
-        if before.is_empty() && is_plain {
-            return before;
-        }
-        let own = format!("{}/", self.name);
-        for definition in resources.iter_mut().filter_map(|it| it.definition.as_mut()) {
-            // What others here wait for waits for them too.
-            if !needed(definition).any(|name| name.starts_with(&own)) {
-                let names = definition
-                    .depends_on
-                    .drain(..)
-                    .chain(before.iter().cloned());
-                definition.depends_on = names.collect::<BTreeSet<_>>().into_iter().collect();
-            }
-            if !is_plain {
-                inherit(definition, &self.meta);
-            }
-        }
-        before
-    }
 }
 
 /// A resource with the template that it stands for, as Heat names them in messages. `own`: its name, with those of the groups that it
@@ -564,21 +544,4 @@ fn named_with(own: &str, file: &str) -> String {
         .collect();
     named.push_str(&format!("resources.{own}<{file}>"));
     named
-}
-
-/// What is said of a resource holds for all that it stands for, unless they say otherwise.
-fn inherit(definition: &mut Definition, outer: &Meta) {
-    let mut meta = Meta::clone(&definition.meta);
-    if outer.deletion_policy == DeletionPolicy::Retain {
-        meta.deletion_policy = DeletionPolicy::Retain;
-    }
-    if meta.placement == Placement::default() {
-        meta.placement = outer.placement.clone();
-    }
-    meta.protect |= outer.protect;
-    meta.drift = meta.drift.or(outer.drift);
-    meta.timeout_ms = meta.timeout_ms.or(outer.timeout_ms);
-    if meta != *definition.meta {
-        definition.meta = Arc::new(meta);
-    }
 }

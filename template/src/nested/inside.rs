@@ -7,6 +7,7 @@ use super::group::Member;
 use super::join::{self, Joint, references_in};
 use super::template::Loaded;
 use crate::body;
+use crate::budget;
 use crate::definition::{CompiledOutput, CompiledResource, ParameterValue};
 use crate::evaluate::{Known, Lookup, evaluate_value};
 use crate::parameter::Parameters;
@@ -15,6 +16,9 @@ use crate::value::{Entries, Value};
 /// Selects all groups in [`inside`](fn@crate::inside), in place of a resource name. The result has
 /// one output per group: its `refs_map`, named by the group's path.
 pub const ALL_GROUPS: &str = "//";
+/// Nested templates whose outputs are evaluated inside each other. Each takes stack space, and a
+/// longer chain falls back to the values that the resources report.
+const MAX_LOOKUP_DEPTH: usize = 64;
 
 /// A nested template.
 #[derive(Clone, Debug, Default)]
@@ -167,6 +171,11 @@ pub struct Through<'a> {
 impl Through<'_> {
     fn stem(&self, resource: &str, property: &str, key: Option<&str>) -> Option<Option<Known>> {
         let body = self.inside.stems.get(resource)?;
+        if budget::depth() > MAX_LOOKUP_DEPTH {
+            return None;
+        }
+        // Decoding JSON takes about one step for every eight bytes.
+        budget::spend(body.len() / 8).ok()?;
         let (_, mut properties) = body::decode_resource(body).ok()?;
         let mut value = properties.shift_remove(property)?;
         if let (Some(key), Value::Map(entries)) = (key, &mut value) {

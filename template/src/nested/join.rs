@@ -6,8 +6,10 @@ use std::sync::Arc;
 use serde_json::Value as Json;
 
 use super::OF_MEMBER;
+use super::cost::{NAME_BYTES, names_bytes, references_bytes};
 use super::expand::{KNOWN_AT, KNOWN_ATTRIBUTE};
 use crate::body::{self, Beside};
+use crate::budget;
 use crate::definition::{CompiledOutput, CompiledResource, Definition, Meta, Reference};
 use crate::function::Function;
 use crate::order::needed;
@@ -23,6 +25,9 @@ pub(super) const OF_EACH: [&str; 3] = ["attributes", "outputs", "outputs_list"];
 const WAY: char = '\u{1f}';
 /// The output of a template that is what `get_resource` gives for it.
 const ID: &str = "OS::stack_id";
+
+/// Memory of the call that reads an attribute of one member, beside the names in it, in bytes.
+const MEMBER_CALL_BYTES: usize = 256;
 
 /// A resource that stands for others.
 #[derive(Debug)]
@@ -72,7 +77,11 @@ impl Joint {
             };
         }
         let (members, removed) = match &self.has {
-            Has::Outputs(outputs) => return outputs.get(name).cloned().unwrap_or(Value::Null),
+            Has::Outputs(outputs) => {
+                let output = outputs.get(name);
+                let output = output.filter(|value| budget::spend_bytes(value.weight()).is_ok());
+                return output.cloned().unwrap_or(Value::Null);
+            }
             Has::Unknown => return Value::Null,
             Has::Members { names, removed } => (names, removed),
         };
@@ -82,6 +91,15 @@ impl Joint {
             Value::Map(entries.collect())
         };
         let (name, way) = named_parts(name);
+        let each = MEMBER_CALL_BYTES + path.len() + name.len();
+        let each = each + way.iter().map(Value::weight).sum::<usize>();
+        let bytes = members.len().saturating_mul(each);
+        if budget::spend_bytes(bytes)
+            .and_then(|()| budget::probe(bytes))
+            .is_err()
+        {
+            return Value::Null;
+        }
         let part = |name| Part {
             name,
             path: way.clone(),
@@ -225,6 +243,10 @@ pub(crate) fn join(
     for (path, attributes) in &asked {
         let last = last_of(path, resources, joints, &order);
         let definition = definition(path, &joints[*path], attributes, last, &exists);
+        let edges = references_bytes(&definition.references) + names_bytes(&definition.depends_on);
+        if budget::retain(definition.body.len() + edges).is_err() {
+            return Vec::new();
+        }
         made.extend(place(path).map(|at| (at, definition)));
     }
     drop(asked);
@@ -267,7 +289,8 @@ fn all_asked<'x>(
             return;
         };
         let attributes = asked.entry(path.as_str()).or_default();
-        if attributes.insert(attribute.cloned()) {
+        let bytes = NAME_BYTES + attribute.map_or(0, String::len);
+        if attributes.insert(attribute.cloned()) && budget::retain(bytes).is_ok() {
             open.push((path, attribute.cloned()));
         }
     };
@@ -344,7 +367,13 @@ fn definition(
     exists: &dyn Fn(&str) -> bool,
 ) -> Definition {
     let named = asked.iter().flatten();
-    let attributes = named.map(|name| (name.clone(), joint.attribute(path, name, exists)));
+    // All attributes are in memory until the definition is encoded.
+    let mut held = Vec::new();
+    let attributes = named.map_while(|name| {
+        let value = joint.attribute(path, name, exists);
+        held.push(budget::hold(value.weight()).ok()?);
+        Some((name.clone(), value))
+    });
     let mut beside = Entries::new();
     if let Some(id) = joint.id() {
         beside.insert("reference_id".to_owned(), id.clone());

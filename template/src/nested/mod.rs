@@ -6,11 +6,15 @@
 //! what is asked of it (`join.rs`).
 
 mod batches;
+mod cost;
+mod cycle;
 mod expand;
 mod group;
+mod inherit;
 mod inside;
 mod join;
 mod known;
+mod size;
 mod stack;
 mod template;
 
@@ -23,6 +27,8 @@ use crate::schema::TypeSchema;
 use crate::value::Value;
 
 pub use batches::{is_group, longest_pause_ms};
+pub(crate) use cost::{edges_bytes, references_bytes};
+pub(crate) use cycle::include_cycle;
 pub(crate) use expand::Grown;
 pub use expand::{KNOWN, KNOWN_ATTRIBUTE, SCALED, SCALING_POLICY};
 pub(crate) use group::{Deployed, Group, former_names};
@@ -35,6 +41,7 @@ pub use join::refusing;
 pub(crate) use join::{join, references_in};
 pub(crate) use known::keep_heard;
 pub use known::{bring_heard, forget_refused, mark_known, put_known, refuse_known, refuse_used};
+pub(crate) use size::SizeEstimator;
 pub(crate) use stack::TYPE as STACK;
 pub(crate) use template::{Loaded, Templates};
 

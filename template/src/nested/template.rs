@@ -1,9 +1,11 @@
 //! Templates that stand for a resource type: their parameters are its properties, their outputs its attributes.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use super::cost::NAME_BYTES;
+use crate::budget::{self, KEYS_PER_STEP};
 use crate::compile::{SourceText, read};
 use crate::definition::Files;
 use crate::environment::is_template_file;
@@ -31,13 +33,37 @@ pub(crate) struct Loaded {
     pub(super) deciding: BTreeSet<String>,
     /// The file itself and all that it names, whether that is used by now or not.
     pub(super) included: Files,
+    /// Memory of the whole template as values, in bytes. Each instance processes about that much.
+    pub(super) footprint: usize,
 }
+
+/// Failed instances of nested templates after which no more are expanded. Failures repeat in every
+/// instance, and a few templates can have billions of instances.
+const MAX_FAILED_INSTANCES: usize = 100;
 
 /// The templates that were read so far; none for one whose problem has been told.
 #[derive(Clone, Default)]
-pub(crate) struct Templates(Rc<RefCell<BTreeMap<String, Option<Rc<Loaded>>>>>);
+pub(crate) struct Templates {
+    loaded: Rc<RefCell<BTreeMap<String, Option<Rc<Loaded>>>>>,
+    failed_instances: Rc<Cell<usize>>,
+}
 
 impl Templates {
+    /// Counts an instance of a nested template that had errors.
+    pub(super) fn record_failure(&self) {
+        self.failed_instances.update(|count| count + 1);
+    }
+
+    /// Stops the expansion of nested templates, after an error has been reported.
+    pub(super) fn stop_expanding(&self) {
+        self.failed_instances.set(MAX_FAILED_INSTANCES);
+    }
+
+    /// Whether nested templates are no longer expanded, because the compilation has failed.
+    pub(super) fn has_stopped(&self) -> bool {
+        self.failed_instances.get() >= MAX_FAILED_INSTANCES
+    }
+
     /// The template that a text in this scope names. The outer error: it was not supplied.
     pub(crate) fn load(
         &self,
@@ -60,6 +86,7 @@ impl Templates {
         scope: Scope<'_>,
         collector: &mut Collector,
     ) -> Option<Rc<Loaded>> {
+        budget::spend(scope.files.len() / KEYS_PER_STEP).ok()?;
         let mut files = scope.files.iter();
         if let Some((path, content)) = files.find(|(_, content)| ***content == *text.as_bytes()) {
             return self.read(path, content, scope, collector);
@@ -77,7 +104,7 @@ impl Templates {
         scope: Scope<'_>,
         collector: &mut Collector,
     ) -> Option<Rc<Loaded>> {
-        if let Some(known) = self.0.borrow().get(path) {
+        if let Some(known) = self.loaded.borrow().get(path) {
             return known.clone();
         }
         let source = collector.source(path);
@@ -89,7 +116,9 @@ impl Templates {
             }
         };
         let loaded = loaded.map(Rc::new);
-        self.0.borrow_mut().insert(path.to_owned(), loaded.clone());
+        self.loaded
+            .borrow_mut()
+            .insert(path.to_owned(), loaded.clone());
         loaded
     }
 }
@@ -106,6 +135,12 @@ impl Loaded {
         let errors_before = collector.errors();
         let mut reporter = Reporter { collector, source };
         let tree = in_todays_words(tree, scope.limits, &mut reporter)?;
+        let footprint = tree.root().footprint();
+        // The tree is kept for all instances. A node takes a quarter of the memory of a value.
+        if let Err(exhausted) = budget::retain(text.len() + footprint / 4) {
+            reporter.error(tree.root(), "", exhausted);
+            return None;
+        }
         let sections = head::sections(tree.root(), &mut reporter)?;
         for (name, section) in [("providers", sections.providers), ("moved", sections.moved)] {
             if let Some(section) = section {
@@ -128,6 +163,7 @@ impl Loaded {
             declared,
             deciding: deciding(&tree),
             included: included(path, scope),
+            footprint,
             tree,
         })
     }
@@ -182,7 +218,7 @@ impl Loaded {
         for declaration in &self.declared {
             let name = &declaration.name;
             let mut declaration = declaration.clone();
-            match properties.shift_remove(name) {
+            match properties.swap_remove(name) {
                 Some(value) if value.is_pending() => {
                     let value = parameter::of_kind(value, declaration.kind);
                     parameters.set_expression(name.clone(), value.marked(declaration.hidden));
@@ -227,6 +263,9 @@ fn included(path: &str, scope: Scope<'_>) -> Files {
         else {
             continue;
         };
+        if budget::retain(NAME_BYTES + path.len()).is_err() {
+            break;
+        }
         found.insert(path.clone(), content.clone());
         let text = std::str::from_utf8(content)
             .ok()

@@ -1,6 +1,7 @@
 //! CloudFormation's functions, each by what it is called today.
 
 use super::Translator;
+use crate::budget::{self, KEYS_PER_STEP};
 use crate::tree::{Entry, NodeKind, NodeRef};
 
 /// What Heat says for `AWS::Region`, which means nothing in OpenStack.
@@ -154,6 +155,9 @@ impl<'t> Translator<'t> {
         let ([name, outer, inner], Some(mappings)) = (&given[..], self.mappings) else {
             return false;
         };
+        if budget::exhausted().is_some() {
+            return false;
+        }
         let (mapping, keys) = match name.text() {
             Some(name) => (mappings.get(name), &given[1..]),
             None => (Some(mappings), &given[..]),
@@ -161,9 +165,17 @@ impl<'t> Translator<'t> {
         let Some(mapping) = mapping else {
             return false;
         };
-        let found = outer.text().and_then(|outer| mapping.get(outer));
-        let found = inner.text().and_then(|inner| found?.get(inner));
-        if let Some(found) = found.filter(|_| keys.len() == 2) {
+        let section = outer.text().and_then(|outer| mapping.get(outer));
+        let found = inner.text().and_then(|inner| section?.get(inner));
+        let found = found.filter(|_| keys.len() == 2);
+        let scanned = mappings.len() + mapping.len() + section.map_or(0, NodeRef::len);
+        let charged = budget::spend(scanned / KEYS_PER_STEP)
+            .and_then(|()| budget::retain(found.unwrap_or(mapping).footprint()));
+        if charged.is_err() {
+            self.is_too_large = true;
+            return false;
+        }
+        if let Some(found) = found {
             self.out.copy(found);
             return true;
         }

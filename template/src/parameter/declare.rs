@@ -1,9 +1,10 @@
 //! Reads the `parameters` and `parameter_groups` sections of a template.
 
 use super::{Declaration, KINDS, ParameterConstraint, ParameterKind};
+use crate::budget;
 use crate::literal::Reporter;
 use crate::misread::Misread;
-use crate::pattern::Patterns;
+use crate::pattern::Pattern;
 use crate::schema::Constraint;
 use crate::tree::{Entry, NodeKind, NodeRef};
 
@@ -39,6 +40,10 @@ pub(crate) fn declarations(section: NodeRef<'_>, reporter: &mut Reporter<'_>) ->
         );
         return Vec::new();
     };
+    if let Err(exhausted) = budget::retain(section.footprint()) {
+        reporter.error(section, "parameters", exhausted);
+        return Vec::new();
+    }
     entries
         .map(|entry| {
             let declared = declaration(entry, reporter);
@@ -275,7 +280,7 @@ fn one_constraint(
         }
         "allowed_pattern" => {
             let pattern = reporter.text(value, path)?;
-            if let Err(message) = Patterns::default().compile(pattern) {
+            if let Err(message) = Pattern::compile(pattern) {
                 reporter.error(value, path, message);
                 return None;
             }

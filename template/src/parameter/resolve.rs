@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use serde_json::Value as Json;
 
 use super::{Declaration, KINDS, ParameterKind};
+use crate::budget::{self, KEYS_PER_STEP};
 use crate::constraint;
 use crate::definition::{CustomCheck, ParameterValue, ParameterValues};
 use crate::fit::{flag_of, number_of};
 use crate::function::Function;
 use crate::misread::Misread;
-use crate::pattern::Patterns;
 use crate::problem::{Collector, Position, SourceId};
 use crate::scalar::{self, Scalar};
 use crate::schema::Constraint;
 use crate::text_constraint::text_constraints;
-use crate::value::{Entries, Value, number_text};
+use crate::value::{Entries, Value, json_weight, number_text};
 
 /// A value that someone gave, and where.
 #[derive(Clone, Debug)]
@@ -96,6 +96,15 @@ impl Parameters {
         self.values.insert(name, value);
     }
 
+    /// Estimates the memory of all values, in bytes.
+    pub(crate) fn weight(&self) -> usize {
+        let known = self.values.values().flatten();
+        let known = known.map(|known| json_weight(&known.value));
+        known
+            .chain(self.expressions.values().map(Value::weight))
+            .sum()
+    }
+
     /// What only the caller can check, once.
     pub(crate) fn take_custom_checks(&mut self) -> Vec<CustomCheck> {
         std::mem::take(&mut self.custom_checks)
@@ -160,7 +169,10 @@ pub(crate) fn resolve_into(
         };
         chosen.warn(declaration, collector);
         let is_missing = |other: &str| {
-            let is_declared = || declared.iter().any(|declared| declared.name == other);
+            let is_declared = || {
+                budget::spend(declared.len() / KEYS_PER_STEP).is_ok()
+                    && declared.iter().any(|declared| declared.name == other)
+            };
             !given.contains_key(other) && (parameters.get(other).is_some() || is_declared())
         };
         let own = given.get(name);
@@ -304,12 +316,17 @@ fn resolve_one(
             return None;
         }
     };
-    let mut patterns = Patterns::default();
+    let weight = value.weight();
+    if let Err(exhausted) = budget::spend_bytes(weight) {
+        problem(exhausted.to_string());
+        return None;
+    }
     let mut fits = true;
     for item in &declaration.constraints {
-        let Some(misfit) = constraint::misfit(&value, &item.constraint, &mut patterns) else {
+        let Some(misfit) = constraint::misfit(&value, &item.constraint) else {
             continue;
         };
+        budget::spend(0).ok()?;
         fits = false;
         let shown = if declaration.hidden {
             "the value".to_owned()
@@ -330,6 +347,8 @@ fn resolve_one(
         if text_constraints().any(|known| known == constraint) {
             continue;
         }
+        let description = item.description.as_ref().map_or(0, String::len);
+        budget::retain(size_of::<CustomCheck>() + constraint.len() + description + weight).ok()?;
         let path = format!("parameters.{name}");
         custom_checks.push(CustomCheck {
             constraint: constraint.clone(),
@@ -385,6 +404,11 @@ fn shortened(value: &Json) -> String {
 
 /// The value as the parameter's kind has it; else what it should have been.
 pub(super) fn coerced(json: &Json, kind: ParameterKind) -> Result<Value, &'static str> {
+    if let (ParameterKind::CommaDelimitedList | ParameterKind::Json, Some(text)) =
+        (kind, json.as_str())
+    {
+        budget::probe_values_in(text).map_err(|_| "small enough to be parsed")?;
+    }
     match kind {
         ParameterKind::String => match json {
             Json::String(text) => Ok(Value::Text(text.clone())),

@@ -10,6 +10,7 @@ mod whole;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::budget;
 use crate::compile::{Nobody, SourceText, decide, finish, read};
 use crate::condition::Conditions;
 use crate::definition::{
@@ -87,10 +88,14 @@ pub struct CompiledPatch {
 
 /// Compiles a patch document, or tells all that is wrong.
 pub fn compile_patch(input: &PatchInput<'_>) -> Result<CompiledPatch, Problems> {
-    let mut collector = Collector::new(input.limits.problems);
-    let compiled = compile_into(input, &mut collector);
-    finish(collector, compiled, |compiled, warnings| {
-        compiled.warnings = warnings
+    budget::metered(input.limits, || {
+        // A text has fewer nodes than bytes, so this pays for parsing it.
+        budget::credit(input.patch.text.len() as u64);
+        let mut collector = Collector::new(input.limits.problems);
+        let compiled = compile_into(input, &mut collector);
+        finish(collector, compiled, |compiled, warnings| {
+            compiled.warnings = warnings
+        })
     })
 }
 
@@ -318,6 +323,7 @@ impl<'a> Stack<'a> {
                 .iter()
                 .map(|fragment| compiler.outline(fragment.entry(), self.scope)),
         );
+        budget::admit(outlines.len(), false).ok()?;
         let overlay = Overlay::new(&outlines, &document.removed, view, self.input.catalog);
         let mut resources = Vec::with_capacity(outlines.len());
         let mut positions = Vec::with_capacity(outlines.len());

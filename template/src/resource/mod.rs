@@ -8,14 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::body;
+use crate::budget::{self, Charged};
 use crate::condition::{Conditions, Decided, holds};
 use crate::definition::{CompiledResource, Definition, Fragment, Meta, ParameterValues};
 use crate::environment::{Environment, is_template_file};
 use crate::files;
 use crate::fold::{Folder, Neighbour, Scope, Uses};
 use crate::literal::{Reporter, write_json};
-use crate::nested::{Deployed, KNOWN, Nest, SCALING_POLICY, Templates, Wanted};
-use crate::pattern::Patterns;
+use crate::nested::{Deployed, KNOWN, Nest, SCALING_POLICY, Templates, Wanted, edges_bytes, include_cycle};
 use crate::place::{Place, Step};
 use crate::problem::{Collector, Position, Reported, SourceId};
 use crate::provider::{Configured, Providers, provider_of};
@@ -115,7 +115,6 @@ pub(crate) struct ResourceCompiler<'a, 'c> {
     pub(crate) around: Surroundings<'a>,
     conditions: &'a Conditions,
     pub(crate) templates: Templates,
-    patterns: Patterns,
     /// What types written in the text stand for, where no resource has aliases of its own.
     types: BTreeMap<String, Resolved<'a>>,
     plain_meta: Arc<Meta>,
@@ -137,7 +136,6 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
             around,
             conditions,
             templates: Templates::default(),
-            patterns: Patterns::default(),
             types: BTreeMap::new(),
             plain_meta: Arc::new(Meta::default()),
             compiled_bytes: 0,
@@ -152,6 +150,17 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
             compiled_bytes: self.compiled_bytes,
             ..ResourceCompiler::new(self.collector, self.source, around, self.conditions)
         }
+    }
+
+    /// Reports a failed charge as an error of the resource `at`.
+    pub(crate) fn charged(&mut self, result: Charged, at: Entry<'_>) -> Option<()> {
+        let Err(exhausted) = result else {
+            return Some(());
+        };
+        let path = format!("resources.{}", at.name());
+        self.collector
+            .error(self.source, at.key.position(), path, exhausted);
+        None
     }
 
     /// What the types that were met so far say of each other.
@@ -185,6 +194,10 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
             state: State::Broken,
             parameters: BTreeSet::new(),
         };
+        let room = budget::probe(entry.value.footprint());
+        if self.charged(room, entry).is_none() {
+            return outline;
+        }
         let (source, conditions) = (self.source, self.conditions);
         let mut folder = self.folder(scope, Place::at(&["resources", entry.name()]));
         if let Some(message) = bad_name(entry.name()) {
@@ -313,6 +326,19 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
                 }
             };
         }
+        // Inside a template, an alias to that template is ignored so that it can wrap the real type.
+        if let Ok(target) = registry.resolve(resource, type_name)
+            && let Some((target, _)) = files::find(scope.files, scope.level.folder, &target)
+            && let Some(cycle) = include_cycle(around, target, scope.files)
+        {
+            let message = format!(
+                "include cycle {cycle}: the resource registry maps {type_name:?} to an enclosing \
+                 template; use another type here"
+            );
+            self.collector
+                .error(self.source, node.position(), path(), message);
+            return State::Broken;
+        }
         let message = if resolved == type_name {
             format!("unknown resource type {type_name:?}")
         } else {
@@ -345,7 +371,7 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         outline: &Outline<'_, 'a>,
         scope: Scope<'_>,
     ) -> Option<CompiledResource> {
-        if self.is_out_of_memory {
+        if self.is_out_of_memory || budget::exhausted().is_some() {
             return None;
         }
         let (definition, uses) = match &outline.state {
@@ -448,6 +474,10 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         resource: &CompiledResource,
         scope: Scope<'_>,
     ) -> Option<()> {
+        let edges = edges_bytes(resource);
+        budget::credit_resource();
+        let charged = budget::spend_bytes(edges).and_then(|()| budget::retain(edges));
+        self.charged(charged, at)?;
         let (limits, source, position) = (scope.limits, self.source, at.key.position());
         let mut tell = |message: String| {
             let path = format!("resources.{}", at.name());

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use crate::fit::{Fitting, Misfit, PathStep};
 use crate::fold::Folder;
 use crate::function::Function;
-use crate::pattern::Patterns;
 use crate::place::{Place, Step};
 use crate::problem::Reported;
 use crate::schema::{Kind, Nested, PropertySchema, TypeSchema};
@@ -17,7 +16,6 @@ pub(super) struct PropertyReader<'x, 'a, 't, 'c> {
     pub(super) schema: &'x TypeSchema,
     /// Nothing is made of them, so none has to be there.
     pub(super) made_already: bool,
-    pub(super) patterns: &'x mut Patterns,
     pub(super) folder: &'x mut Folder<'a, 't, 'c>,
 }
 
@@ -205,7 +203,7 @@ impl<'x, 't> PropertyReader<'x, '_, 't, '_> {
         let value = match schema {
             None => value,
             Some(schema) => {
-                let mut fitting = Fitting::new(self.patterns);
+                let mut fitting = Fitting::default();
                 let fitted = fitting.fit(value, schema, false);
                 for misfit in fitting.misfits {
                     self.tell(misfit, at);

@@ -26,7 +26,6 @@ impl<'a> ResourceCompiler<'a, '_> {
         scope: Scope<'_>,
     ) -> Said {
         let nests = matches!(outline.state, State::Nesting(_));
-        let mut patterns = std::mem::take(&mut self.patterns);
         let plain_meta = self.plain_meta.clone();
         let mut folder = self.folder(scope, Place::at(&["resources", outline.name]));
         let mut meta = Meta::default();
@@ -53,7 +52,6 @@ impl<'a> ResourceCompiler<'a, '_> {
         let mut reader = PropertyReader {
             schema,
             made_already: meta.external_id.is_some(),
-            patterns: &mut patterns,
             folder: &mut folder,
         };
         let properties = reader.read(properties, outline.entry);
@@ -61,7 +59,6 @@ impl<'a> ResourceCompiler<'a, '_> {
             folder.error(outline.entry.key, body::too_deep());
         }
         let uses = folder.uses;
-        self.patterns = patterns;
         let guards = &self.around.environment.registry.guards;
         guards.fill(&scope.level.name_of(outline.name), &mut meta);
         Said {
@@ -84,19 +81,16 @@ impl<'a> ResourceCompiler<'a, '_> {
         at: Entry<'_>,
         scope: Scope<'_>,
     ) -> Entries {
-        let mut patterns = std::mem::take(&mut self.patterns);
         let mut folder = self.folder(scope, Place::at(&["resources", at.name()]));
         let mut reader = PropertyReader {
             schema,
             made_already: false,
-            patterns: &mut patterns,
             folder: &mut folder,
         };
         let properties = reader.read_values(properties, at);
         if body::levels_of_resource(&properties) > body::LEVELS {
             folder.error(at.key, body::too_deep());
         }
-        self.patterns = patterns;
         properties
     }
 }

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::{Node, NodeKind, NodeRef, SyntaxError, Tree};
+use crate::budget::{self, Charged};
 use crate::limits::Limits;
 use crate::lookup::LookupTable;
 use crate::problem::Position;
@@ -13,6 +14,13 @@ const FEW_KEYS: usize = 8;
 
 /// Nodes that there is room for at first.
 const FIRST_NODES: usize = 64;
+
+/// Nodes that are parsed between two charges to the budget, which also notice cancellation.
+const NODES_PER_CHARGE: usize = 256;
+
+fn charged(result: Charged, position: Position) -> Result<(), SyntaxError> {
+    result.map_err(|exhausted| SyntaxError::new(position, exhausted))
+}
 
 fn ask_for(bytes: usize, limits: &Limits, position: Position) -> Result<(), SyntaxError> {
     match limits.memory.grants(bytes) {
@@ -79,6 +87,7 @@ impl<'l> Builder<'l> {
     pub(super) fn new(limits: &'l Limits, text_bytes: usize) -> Result<Self, SyntaxError> {
         // What its scalars need, but for aliases, is never more than the text itself.
         let mut tree = Tree::default();
+        charged(budget::spend_bytes(text_bytes), Position::default())?;
         ask_for(text_bytes, limits, Position::default())?;
         tree.text.reserve_exact(text_bytes);
         Ok(Self {
@@ -110,6 +119,9 @@ impl<'l> Builder<'l> {
             second: fit(second)?,
         };
         fit(self.tree.nodes.len())?;
+        if self.tree.nodes.len() % NODES_PER_CHARGE == NODES_PER_CHARGE - 1 {
+            charged(budget::spend(NODES_PER_CHARGE), position)?;
+        }
         reserve(&mut self.tree.nodes, 1, self.limits, position)?;
         self.tree.nodes.push(node);
         Ok(())
@@ -427,6 +439,7 @@ impl<'l> Builder<'l> {
             );
             return Err(SyntaxError::new(position, message));
         }
+        charged(budget::spend(nodes), position)?;
         if is_key {
             let key = match marked.is_kept {
                 true => self.kept[marked.start],

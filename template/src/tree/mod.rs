@@ -150,12 +150,25 @@ impl<'t> NodeRef<'t> {
     }
 
     /// How many nodes this one and what is in it are.
-    fn span(self) -> u32 {
+    pub(crate) fn span(self) -> u32 {
         let node = self.node();
         match node.kind {
             NodeKind::List | NodeKind::Map => node.second + 1,
             _ => 1,
         }
+    }
+
+    /// Estimates the memory that this node takes as a value, with aliases expanded, in bytes.
+    pub(crate) fn footprint(self) -> usize {
+        /// Memory of a value beside its characters, in bytes.
+        const VALUE_BYTES: usize = 80;
+        let start = self.index as usize;
+        let nodes = self.tree.nodes[start..start + self.span() as usize].iter();
+        let bytes = nodes.map(|node| match node.kind {
+            NodeKind::List | NodeKind::Map => VALUE_BYTES,
+            _ => VALUE_BYTES + node.second as usize,
+        });
+        bytes.sum()
     }
 
     /// Whether both say the same, wherever they stand.

@@ -9,6 +9,7 @@ use super::functions::{self, Call, CallKind};
 use super::item::{BYTES_IN_A_PIECE, Extent, Item, Many, Map, Order, Shape};
 use super::parser::{Node, NodeKind};
 use super::{Failure, Outcome};
+use crate::budget::{self, BYTES_PER_STEP, KEYS_PER_STEP};
 use crate::limits::Limits;
 
 /// Nodes evaluated and values handed on, for one expression: about a second of work.
@@ -17,6 +18,12 @@ const STEPS: usize = 10_000_000;
 const LEVELS: usize = 200;
 /// How much there may be in one value.
 const SIZE: usize = 4_000_000;
+/// Steps after which the budget is charged, which also notices cancellation.
+const STEPS_PER_CHARGE: usize = 1024;
+/// Allocated bytes after which the budget is charged.
+const BYTES_PER_CHARGE: usize = 64 << 10;
+/// Memory of a map entry or a variable beside its name, in bytes.
+const ENTRY_BYTES: usize = 100;
 
 /// Values by name, and those around them.
 #[derive(Clone)]
@@ -25,12 +32,15 @@ pub(super) struct Scope(Rc<Names>);
 struct Names {
     own: Vec<(String, Item)>,
     outer: Option<Scope>,
+    /// Number of names in this scope and the outer ones, all of which a lookup may compare.
+    visible: usize,
 }
 
 impl Scope {
     /// A scope within this one. What has no name is `$1`, `$2` and so on; the first is also `$`.
     pub(super) fn with(&self, own: Vec<(String, Item)>) -> Self {
         Self(Rc::new(Names {
+            visible: self.0.visible + own.len(),
             own,
             outer: Some(self.clone()),
         }))
@@ -58,7 +68,15 @@ pub(super) fn numbered(values: impl IntoIterator<Item = Item>) -> Vec<(String, I
 
 pub(super) struct Evaluator<'l> {
     limits: &'l Limits,
+    /// Steps left of [`STEPS`]. Stored expressions must keep their results, so the cost that this
+    /// counter assigns to an operation never changes. Other costs go to the budget only.
     steps_left: usize,
+    /// Steps that the budget has not been charged yet.
+    unsettled_steps: usize,
+    /// Bytes allocated so far, whether they were freed or not.
+    allocated: usize,
+    /// The value of `allocated` at the last charge.
+    settled_bytes: usize,
 }
 
 impl<'l> Evaluator<'l> {
@@ -66,6 +84,9 @@ impl<'l> Evaluator<'l> {
         Self {
             limits,
             steps_left: STEPS,
+            unsettled_steps: 0,
+            allocated: 0,
+            settled_bytes: 0,
         }
     }
 
@@ -74,11 +95,59 @@ impl<'l> Evaluator<'l> {
         let scope = Scope(Rc::new(Names {
             own: numbered([data]),
             outer: None,
+            visible: 1,
         }));
         self.evaluate(node, &scope)
     }
 
+    /// Charges steps to the expression's own limit and to the budget.
     pub(super) fn spend(&mut self, steps: usize) -> Outcome<()> {
+        self.count(steps)?;
+        self.charge(steps)
+    }
+
+    /// Charges steps to the budget only.
+    pub(super) fn charge(&mut self, steps: usize) -> Outcome<()> {
+        self.unsettled_steps = self.unsettled_steps.saturating_add(steps);
+        match self.unsettled_steps >= STEPS_PER_CHARGE {
+            true => self.settle(),
+            false => Ok(()),
+        }
+    }
+
+    /// Charges memory to the budget.
+    pub(super) fn allocate(&mut self, bytes: usize) -> Outcome<()> {
+        self.allocated = self.allocated.saturating_add(bytes);
+        match self.allocated - self.settled_bytes >= BYTES_PER_CHARGE {
+            true => self.settle(),
+            false => Ok(()),
+        }
+    }
+
+    /// Charges the memory for writing out all of `items`, which may share their content.
+    pub(super) fn allocate_text_of(&mut self, items: &[Item]) -> Outcome<()> {
+        let size: usize = items.iter().map(|item| item.extent().size).sum();
+        self.allocate(size.saturating_mul(BYTES_IN_A_PIECE))
+    }
+
+    /// Passes all pending charges on to the budget.
+    pub(super) fn settle(&mut self) -> Outcome<()> {
+        budget::spend(std::mem::take(&mut self.unsettled_steps))?;
+        self.settled_bytes = self.allocated;
+        Ok(budget::probe(self.allocated)?)
+    }
+
+    /// Fails if a list of this length would be too long. Called before the list is allocated.
+    pub(super) fn check_items(&self, count: usize) -> Outcome<()> {
+        let most = self.limits.list_items;
+        match count > most {
+            true => Err(format!("a list here has more than {most} items").into()),
+            false => Ok(()),
+        }
+    }
+
+    /// Charges steps to the expression's own limit only.
+    pub(super) fn count(&mut self, steps: usize) -> Outcome<()> {
         match self.steps_left.checked_sub(steps) {
             Some(left) => self.steps_left = left,
             None => return Err(format!("the expression takes more than {STEPS} steps").into()),
@@ -93,10 +162,9 @@ impl<'l> Evaluator<'l> {
 
     fn ordered(&mut self, shape: Shape, items: Vec<Item>, order: Order) -> Outcome<Item> {
         self.spend(items.len())?;
-        if items.len() > self.limits.list_items {
-            let most = self.limits.list_items;
-            return Err(format!("a list here has more than {most} items").into());
-        }
+        self.check_items(items.len())?;
+        let values = items.len() * (1 + order.rising.len());
+        self.allocate(size_of::<Many>() + values * size_of::<Item>())?;
         let extent = extent_around(items.iter())?;
         Ok(Item::Many(Rc::new(Many {
             shape,
@@ -117,6 +185,8 @@ impl<'l> Evaluator<'l> {
                 }
             }
         }
+        let keys: usize = entries.keys().map(|key| ENTRY_BYTES + key.len()).sum();
+        self.allocate(size_of::<Map>() + keys)?;
         let extent = extent_around(entries.values().flat_map(|(key, value)| [key, value]))?;
         Ok(Item::Map(Rc::new(Map { entries, extent })))
     }
@@ -124,7 +194,12 @@ impl<'l> Evaluator<'l> {
     /// A text that equal values have in common.
     pub(super) fn identity(&mut self, item: &Item) -> Outcome<String> {
         self.spend(item.extent().size)?;
-        Ok(item.identity())
+        let identity = item.identity();
+        // Callers keep the identities in a set. Short ones are bounded by the number of steps.
+        if identity.len() > BYTES_IN_A_PIECE {
+            self.allocate(identity.len())?;
+        }
+        Ok(identity)
     }
 
     pub(super) fn is_same(&mut self, a: &Item, b: &Item) -> Outcome<bool> {
@@ -134,6 +209,7 @@ impl<'l> Evaluator<'l> {
 
     pub(super) fn text(&mut self, text: String) -> Outcome<Item> {
         self.check_text(text.len())?;
+        self.allocate(text.len())?;
         Ok(Item::Text(text.into()))
     }
 
@@ -157,15 +233,22 @@ impl<'l> Evaluator<'l> {
     }
 
     pub(super) fn evaluate(&mut self, node: &Node, scope: &Scope) -> Outcome<Item> {
-        self.spend(1)
-            .and_then(|()| self.value(node, scope))
-            .map_err(|failure| failure.or_at(node.at))
+        let item = self.spend(1).and_then(|()| self.value(node, scope));
+        let item = item.map_err(|failure| failure.or_at(node.at))?;
+        // Nearly every operation on a string reads all of it.
+        if let Item::Text(text) = &item {
+            self.charge(text.len() / BYTES_PER_STEP)?;
+        }
+        Ok(item)
     }
 
     fn value(&mut self, node: &Node, scope: &Scope) -> Outcome<Item> {
         match &node.kind {
             NodeKind::Constant(item) | NodeKind::Word(item, _) => Ok(item.clone()),
-            NodeKind::Variable(name) => Ok(scope.get(name)),
+            NodeKind::Variable(name) => {
+                self.charge(scope.0.visible / KEYS_PER_STEP)?;
+                Ok(scope.get(name))
+            }
             NodeKind::Call {
                 name,
                 receiver,
@@ -285,8 +368,11 @@ impl<'l> Evaluator<'l> {
                 let names = arguments.iter().map(|name| self.evaluate(name, scope));
                 let names = names.collect::<Outcome<Vec<_>>>()?;
                 if names.is_empty() {
+                    self.charge(many.items.len())?;
+                    self.allocate(many.items.len() * ENTRY_BYTES)?;
                     numbered(many.items.iter().cloned())
                 } else if names.len() == many.items.len() {
+                    self.allocate_text_of(&names)?;
                     let names = names.iter().map(Item::printed);
                     names.zip(many.items.iter().cloned()).collect()
                 } else {
@@ -372,6 +458,9 @@ impl<'l> Evaluator<'l> {
     ) -> Outcome<Item> {
         let comparisons = keyed.len().max(2).ilog2() as usize;
         self.spend(keyed.len() * (1 + comparisons))?;
+        let keys = keyed.iter().flat_map(|(keys, _)| keys);
+        let key_size: usize = keys.map(|key| key.extent().size).sum();
+        self.charge(key_size.saturating_mul(comparisons) / KEYS_PER_STEP)?;
         // An order that is none would make sorting panic.
         let mut is_whole = vec![true; rising.len()];
         for (at, is_whole) in is_whole.iter_mut().enumerate() {

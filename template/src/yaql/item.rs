@@ -3,12 +3,15 @@
 use std::cmp::Ordering;
 use std::fmt::Write;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use indexmap::IndexMap;
 use serde_json::Number;
 
 use super::Outcome;
 use super::evaluator::Evaluator;
+use crate::budget;
+use crate::pattern::Linear;
 use crate::value::{Value, number_text};
 
 #[derive(Clone, Debug)]
@@ -20,7 +23,7 @@ pub(super) enum Item {
     Text(Rc<str>),
     Many(Rc<Many>),
     Map(Rc<Map>),
-    Pattern(Rc<regex::Regex>),
+    Pattern(Arc<Linear>),
 }
 
 /// Several values in order.
@@ -90,6 +93,7 @@ impl Item {
             Self::Many(many) => return many.extent,
             Self::Map(map) => return map.extent,
             Self::Text(text) => text.len(),
+            Self::Pattern(pattern) => pattern.as_str().len(),
             _ => 0,
         };
         Extent {
@@ -170,8 +174,17 @@ impl Item {
     /// A text that equal values have in common, and no others: `1`, `1.0` and true are equal.
     pub(super) fn identity(&self) -> String {
         let mut out = String::new();
-        self.identify(&mut out);
+        if self.may_write_out() {
+            self.identify(&mut out);
+        }
         out
+    }
+
+    /// Charges the budget for converting a list or map to a string. If that fails, the string is
+    /// left empty, and the expression fails at its next charge.
+    fn may_write_out(&self) -> bool {
+        let size = self.extent().size;
+        size == 1 || budget::spend(size).is_ok()
     }
 
     fn identify(&self, out: &mut String) {
@@ -249,6 +262,7 @@ impl Item {
                 Some(number) => number_text(&number),
                 None => number.to_string(),
             },
+            _ if !self.may_write_out() => String::new(),
             Self::Text(text) => text.to_string(),
             _ => self.quoted(),
         }

@@ -18,11 +18,12 @@ mod parser;
 
 use std::fmt::Write;
 
+use crate::budget::{self, Exhausted};
 use crate::limits::Limits;
 use crate::value::Value;
 
 use evaluator::Evaluator;
-use item::Item;
+use item::{BYTES_IN_A_PIECE, Item};
 
 /// Why an expression has no value.
 #[derive(Debug)]
@@ -70,6 +71,12 @@ impl From<String> for Failure {
     }
 }
 
+impl From<Exhausted> for Failure {
+    fn from(exhausted: Exhausted) -> Self {
+        exhausted.to_string().into()
+    }
+}
+
 impl From<&str> for Failure {
     fn from(message: &str) -> Self {
         message.to_owned().into()
@@ -78,6 +85,7 @@ impl From<&str> for Failure {
 
 /// Whether the expression can be read, and names only functions that there are.
 pub(crate) fn check(expression: &str) -> Result<(), String> {
+    budget::spend(expression.len())?;
     let parsed = parser::parse(expression);
     parsed
         .map(|_| ())
@@ -90,7 +98,14 @@ pub(crate) fn evaluate(expression: &str, data: &Value, limits: &Limits) -> Resul
         let mut evaluator = Evaluator::new(limits);
         let data = Item::read(data, &mut evaluator)?;
         let whole = evaluator.map([(Item::text("data"), data)])?;
-        evaluator.whole(&node, whole)?.write()
+        let result = evaluator.whole(&node, whole);
+        // Steps are charged whether the expression succeeds or not.
+        evaluator.settle()?;
+        let result = result?;
+        evaluator.allocate(result.extent().size * (size_of::<Value>() + BYTES_IN_A_PIECE))?;
+        let value = result.write()?;
+        evaluator.settle()?;
+        Ok(value)
     });
     evaluated.map_err(|failure| failure.in_words(expression))
 }

@@ -1,6 +1,7 @@
 //! Integration tests of the template compiler.
 
 mod as_people_write;
+mod budget;
 mod catalog;
 mod delegated;
 mod golden;

@@ -29,21 +29,23 @@ pub(super) fn contains(call: &mut Call<'_, '_>) -> Outcome<Item> {
 }
 
 /// The arguments, and in the place of sequences what is in them.
-fn taken_out(items: Vec<Item>) -> Vec<Item> {
+fn taken_out(items: Vec<Item>, evaluator: &mut Evaluator<'_>) -> Outcome<Vec<Item>> {
     let mut all = Vec::with_capacity(items.len());
     for item in items {
         match item {
             Item::Many(many) if many.shape == Shape::Sequence => {
-                all.extend(taken_out(many.items.clone()));
+                evaluator.charge(many.items.len())?;
+                evaluator.allocate(many.items.len() * size_of::<Item>())?;
+                all.extend(taken_out(many.items.clone(), evaluator)?);
             }
             other => all.push(other),
         }
     }
-    all
+    Ok(all)
 }
 
 pub(super) fn list(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let items = taken_out(call.rest(0)?);
+    let items = taken_out(call.rest(0)?, call.evaluator)?;
     call.list(items)
 }
 
@@ -65,7 +67,7 @@ pub(super) fn set_of(items: Vec<Item>, evaluator: &mut Evaluator<'_>) -> Outcome
 }
 
 pub(super) fn set(call: &mut Call<'_, '_>) -> Outcome<Item> {
-    let items = taken_out(call.rest(0)?);
+    let items = taken_out(call.rest(0)?, call.evaluator)?;
     set_of(items, call.evaluator)
 }
 
@@ -160,6 +162,8 @@ pub(super) fn concat(call: &mut Call<'_, '_>) -> Outcome<Item> {
             return Err(unfit("lists, or strings only", item));
         };
         call.evaluator.spend(many.items.len())?;
+        call.evaluator
+            .check_items(joined.len() + many.items.len())?;
         joined.extend(many.items.iter().cloned());
     }
     call.sequence(joined)
@@ -185,6 +189,7 @@ pub(super) fn repeat(call: &mut Call<'_, '_>) -> Outcome<Item> {
         return Err("takes how often: without that it has no end".into());
     };
     call.evaluator.spend(times)?;
+    call.evaluator.check_items(times)?;
     call.sequence(vec![value; times])
 }
 
@@ -203,6 +208,7 @@ pub(super) fn range(call: &mut Call<'_, '_>) -> Outcome<Item> {
     let mut at = start;
     while (step > 0 && at < stop) || (step < 0 && at > stop) {
         call.evaluator.spend(1)?;
+        call.evaluator.check_items(numbers.len())?;
         numbers.push(Item::Int(at));
         at = at.saturating_add(step);
     }
@@ -292,6 +298,8 @@ pub(super) fn delete_all(call: &mut Call<'_, '_>) -> Outcome<Item> {
 }
 
 fn without(call: &mut Call<'_, '_>, map: &Map, keys: &[Item]) -> Outcome<Item> {
+    call.evaluator.allocate_text_of(keys)?;
+    call.evaluator.charge(keys.len() + map.entries.len())?;
     let unwanted: std::collections::BTreeSet<String> = keys.iter().map(Item::identity).collect();
     let kept = map
         .entries
@@ -499,6 +507,7 @@ pub(super) fn add(call: &mut Call<'_, '_>) -> Outcome<Item> {
 
 pub(super) fn remove(call: &mut Call<'_, '_>) -> Outcome<Item> {
     let (many, unwanted) = (call.many(0)?, call.rest(1)?);
+    call.evaluator.allocate_text_of(&unwanted)?;
     let unwanted: std::collections::BTreeSet<String> =
         unwanted.iter().map(Item::identity).collect();
     let kept = many.items.iter();

@@ -9,6 +9,7 @@ use super::evaluator::{Evaluator, Scope};
 use super::item::{Item, Many, Map, Shape};
 use super::parser::{Node, NodeKind};
 use super::{Failure, Outcome};
+use crate::budget::KEYS_PER_STEP;
 
 pub(super) use numbers::operate;
 
@@ -353,7 +354,10 @@ impl<'c> Call<'c, '_> {
 
     /// All arguments from a place on.
     fn rest(&mut self, place: usize) -> Outcome<Vec<Item>> {
-        (place..self.count()).map(|at| self.value(at)).collect()
+        // Finding each argument scans all of them for a name.
+        let count = self.count();
+        self.evaluator.charge(count * count / KEYS_PER_STEP)?;
+        (place..count).map(|at| self.value(at)).collect()
     }
 
     /// What an expression among the arguments gives for some values.
@@ -373,7 +377,11 @@ impl<'c> Call<'c, '_> {
 
     fn many(&mut self, place: usize) -> Outcome<std::rc::Rc<Many>> {
         match self.value(place)? {
-            Item::Many(many) => Ok(many),
+            Item::Many(many) => {
+                // Many functions copy or scan the list, however short their result is.
+                self.evaluator.charge(many.items.len() / KEYS_PER_STEP)?;
+                Ok(many)
+            }
             other => Err(unfit("a list", &other)),
         }
     }

@@ -121,7 +121,9 @@ fn multiplied(repeated: &Item, times: i128, evaluator: &mut Evaluator<'_>) -> Ou
         }
         Item::Many(many) => {
             evaluator.spend(many.items.len().saturating_mul(times))?;
-            let items = (0..times).flat_map(|_| many.items.iter().cloned());
+            let count = many.items.len() * times;
+            evaluator.check_items(count)?;
+            let items = many.items.iter().cycle().take(count).cloned();
             evaluator.many(Shape::List, items.collect())
         }
         other => Err(unfit("a string or a list", other)),

@@ -100,6 +100,8 @@ pub(super) fn select_many(call: &mut Call<'_, '_>) -> Outcome<Item> {
         match selected {
             Item::Many(many) => {
                 call.evaluator.spend(many.items.len())?;
+                call.evaluator
+                    .check_items(joined.len() + many.items.len())?;
                 joined.extend(many.items.iter().cloned());
             }
             other => joined.push(other),
@@ -351,7 +353,11 @@ fn extreme(call: &mut Call<'_, '_>, choose: impl Fn(Item, Item) -> Outcome<Item>
         return choose(a, b);
     }
     let initial = call.option(1, "initial")?;
-    folded(call, initial, |_, a, b| choose(a, b), |_| {})
+    let step = |call: &mut Call<'_, '_>, a, b: Item| {
+        call.evaluator.charge(b.extent().size)?;
+        choose(a, b)
+    };
+    folded(call, initial, step, |_| {})
 }
 
 /// All lists among the arguments from a place on.
@@ -403,6 +409,7 @@ pub(super) fn join(call: &mut Call<'_, '_>) -> Outcome<Item> {
             (Item::Many(_), other) => return Err(unfit("a string between the items", &other)),
             (_, other) => return Err(unfit("a list and a string between its items", &other)),
         };
+        call.evaluator.charge(many.items.len())?;
         let printed: Vec<String> = many.items.iter().map(Item::printed).collect();
         let length = printed.iter().map(String::len).sum::<usize>();
         let between = separator.len().saturating_mul(printed.len());

@@ -1,7 +1,8 @@
 //! Functions of strings and patterns. Places in a string are counted in characters.
 
 use super::{Call, Evaluator, Item, Outcome, unfit};
-use crate::pattern::searching;
+use crate::budget::{self, BYTES_PER_STEP};
+use crate::pattern::{Linear, searching};
 
 pub(super) fn str(call: &mut Call<'_, '_>) -> Outcome<Item> {
     let value = call.value(0)?;
@@ -23,6 +24,8 @@ fn texts<'p>(call: &mut Call<'_, '_>, parts: impl Iterator<Item = &'p str>) -> O
     let mut found = Vec::new();
     for part in parts {
         call.evaluator.spend(1)?;
+        call.evaluator.check_items(found.len())?;
+        call.evaluator.allocate(part.len())?;
         found.push(Item::text(part));
     }
     call.list(found)
@@ -36,7 +39,14 @@ pub(super) fn split(call: &mut Call<'_, '_>) -> Outcome<Item> {
         | (Item::Text(text), Some(Item::Pattern(pattern))) => {
             // Here 0 splits are as many as there are.
             let most = splits.filter(|splits| *splits > 0).and_then(parts_of);
-            return texts(call, pattern.splitn(&text, most.unwrap_or(usize::MAX)));
+            pattern.charge_search(&text)?;
+            let mut parts = Vec::new();
+            for part in pattern.splitn(&text, most.unwrap_or(usize::MAX)) {
+                charge_match(&text, call.evaluator)?;
+                call.evaluator.check_items(parts.len())?;
+                parts.push(part);
+            }
+            return texts(call, parts.into_iter());
         }
         (Item::Text(text), separator) => (text, separator),
         (other, _) => return Err(unfit("a string", &other)),
@@ -65,6 +75,12 @@ pub(super) fn split(call: &mut Call<'_, '_>) -> Outcome<Item> {
         Some(Item::Text(_)) => Err("the separator must not be empty".into()),
         Some(other) => Err(unfit("a string or a pattern to split at", &other)),
     }
+}
+
+/// Charges one of several matches in `text`. Finding each can scan the rest of the text, but rarely
+/// does, so only a fraction of a scan is charged.
+fn charge_match(text: &str, evaluator: &mut Evaluator<'_>) -> Outcome<()> {
+    evaluator.charge(1 + text.len() / (4 * BYTES_PER_STEP))
 }
 
 /// How many parts so many splits make; none if there is no bound.
@@ -96,7 +112,11 @@ fn trimmed(call: &mut Call<'_, '_>, at: usize, start: bool, end: bool) -> Outcom
     let characters = call.option(at, "chars")?;
     let unwanted: Box<dyn Fn(char) -> bool> = match characters {
         None | Some(Item::Null) => Box::new(char::is_whitespace),
-        Some(Item::Text(characters)) => Box::new(move |c| characters.contains(c)),
+        Some(Item::Text(characters)) => {
+            call.evaluator
+                .charge(text.len().saturating_mul(characters.len()) / BYTES_PER_STEP)?;
+            Box::new(move |c| characters.contains(c))
+        }
         Some(other) => return Err(unfit("characters as a string", &other)),
     };
     let mut rest = &*text;
@@ -167,6 +187,10 @@ pub(super) fn replace(call: &mut Call<'_, '_>) -> Outcome<Item> {
             let (new, count) = (call.text(2)?, call.whole_option(3, "count")?);
             let new = references(&new);
             exchanged_by(call, &pattern, &text, count, |_, found| {
+                // No group is longer than the match, and each reference starts with a `$`.
+                let longest = new.matches('$').count().saturating_mul(found[0].len());
+                budget::probe(longest)?;
+                budget::spend_bytes(new.len() + longest)?;
                 let mut out = String::new();
                 found.expand(&new, &mut out);
                 Ok(out)
@@ -196,7 +220,10 @@ fn exchanged(
 /// Python's `\1` and `\g<name>` as Rust's crates write them.
 fn references(text: &str) -> String {
     let mut out = String::new();
-    let mut rest = text.replace('$', "$$");
+    let escaped = text.replace('$', "$$");
+    let mut rest = escaped.as_str();
+    // Without a `>`, looking for the end of each name would scan the rest again and again.
+    let mut has_names = true;
     while let Some(at) = rest.find('\\') {
         out.push_str(&rest[..at]);
         let after = &rest[at + 1..];
@@ -205,9 +232,9 @@ fn references(text: &str) -> String {
             .take_while(char::is_ascii_digit)
             .take(2)
             .collect();
-        let named = after
-            .strip_prefix("g<")
-            .and_then(|name| name.split_once('>'));
+        let name = after.strip_prefix("g<").filter(|_| has_names);
+        let named = name.and_then(|name| name.split_once('>'));
+        has_names &= name.is_some() == named.is_some();
         let (put, taken) = match (digits.is_empty(), named) {
             (false, _) => (format!("${{{digits}}}"), digits.len()),
             (_, Some((name, _))) => (format!("${{{name}}}"), name.len() + 3),
@@ -217,15 +244,15 @@ fn references(text: &str) -> String {
             _ => ("\\".to_owned(), 0),
         };
         out.push_str(&put);
-        rest = after[taken..].to_owned();
+        rest = &after[taken..];
     }
-    out + &rest
+    out + rest
 }
 
 /// Each part that a pattern finds gives way to what is made of it. A count of 0 is all of them.
 fn exchanged_by(
     call: &mut Call<'_, '_>,
-    pattern: &regex::Regex,
+    pattern: &Linear,
     text: &str,
     count: Option<i128>,
     mut make: impl FnMut(&mut Call<'_, '_>, &regex::Captures<'_>) -> Outcome<String>,
@@ -233,7 +260,9 @@ fn exchanged_by(
     let most = count.and_then(|count| usize::try_from(count).ok());
     let most = most.filter(|most| *most > 0).unwrap_or(usize::MAX);
     let (mut out, mut end) = (String::new(), 0);
+    pattern.charge_search(text)?;
     for found in pattern.captures_iter(text).take(most) {
+        charge_match(text, call.evaluator)?;
         let whole = found.get_match();
         out.push_str(&text[end..whole.start()]);
         out.push_str(&make(call, &found)?);
@@ -366,8 +395,11 @@ pub(super) fn regex(call: &mut Call<'_, '_>) -> Outcome<Item> {
 const STEPS_OF_A_PATTERN: usize = 10_000;
 
 fn compiled(pattern: &str, flags: &str, evaluator: &mut Evaluator<'_>) -> Outcome<Item> {
-    evaluator.spend(STEPS_OF_A_PATTERN)?;
-    Ok(Item::Pattern(searching(pattern, flags)?.into()))
+    // `searching` charges the budget with the actual cost, which is low for a cached pattern.
+    evaluator.count(STEPS_OF_A_PATTERN)?;
+    let (compiled, bytes) = searching(pattern, flags)?;
+    evaluator.allocate(bytes)?;
+    Ok(Item::Pattern(compiled))
 }
 
 pub(super) fn escape_regex(call: &mut Call<'_, '_>) -> Outcome<Item> {
@@ -388,6 +420,7 @@ pub(super) fn is_found(
     match (text, &compiled) {
         (Item::Text(text), Item::Pattern(pattern)) => {
             evaluator.check_text(text.len())?;
+            pattern.charge_search(text)?;
             Ok(pattern.is_match(text))
         }
         (Item::Text(_), other) => Err(unfit("a pattern", other)),
@@ -405,12 +438,13 @@ pub(super) fn matches(call: &mut Call<'_, '_>) -> Outcome<Item> {
     Ok(Item::Bool(found))
 }
 
-type PatternAndText = (std::rc::Rc<regex::Regex>, std::rc::Rc<str>);
+type PatternAndText = (std::sync::Arc<Linear>, std::rc::Rc<str>);
 
 fn pattern_and_text(call: &mut Call<'_, '_>) -> Outcome<PatternAndText> {
     match (call.value(0)?, call.value(1)?) {
         (Item::Pattern(pattern), Item::Text(text)) | (Item::Text(text), Item::Pattern(pattern)) => {
             call.evaluator.check_text(text.len())?;
+            pattern.charge_search(&text)?;
             Ok((pattern, text))
         }
         (Item::Pattern(_), other) => Err(unfit("a string to look through", &other)),
@@ -431,6 +465,8 @@ fn groups(call: &mut Call<'_, '_>, text: &str, found: &regex::Captures<'_>) -> O
             None => (Item::Null, Item::Int(-1), Item::Int(-1)),
         };
         call.evaluator.spend(1 + text.len() / 64)?;
+        call.evaluator
+            .allocate(group.map_or(0, |group| group.len()))?;
         call.evaluator.map([
             (Item::text("value"), value),
             (Item::text("start"), start),
@@ -459,6 +495,7 @@ pub(super) fn search_all(call: &mut Call<'_, '_>) -> Outcome<Item> {
 
 fn selected(call: &mut Call<'_, '_>, text: &str, found: &regex::Captures<'_>) -> Outcome<Item> {
     call.evaluator.spend(1)?;
+    charge_match(text, call.evaluator)?;
     match call.node(2, "selector") {
         None => call.evaluator.text(found[0].to_owned()),
         Some(selector) => {
