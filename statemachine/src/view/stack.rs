@@ -207,6 +207,11 @@ impl StateMachine {
         self.state.requests.get(&request)
     }
 
+    /// Returns the ids of all staged changes.
+    pub fn stage_ids(&self) -> impl Iterator<Item = RequestId> {
+        self.state.stages.keys().copied()
+    }
+
     /// Parts of a staged change that have been taken.
     pub fn staged_parts(&self, stage: RequestId) -> Option<u32> {
         self.state.stages.get(&stage).map(|stage| stage.row.parts)
