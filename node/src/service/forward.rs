@@ -5,7 +5,7 @@ use std::{future::Future, time::Duration};
 
 use tokio::time::timeout;
 use tonic::{
-    Request, Response, Status,
+    Code, Request, Response, Status,
     metadata::{Ascii, MetadataMap, MetadataValue},
     transport::Channel,
 };
@@ -21,6 +21,9 @@ use crate::{
 
 /// Marks a call that came from another member.
 const FORWARDED: &str = "anneal-forwarded";
+/// Marks an error: the leader's connection closed during the call, as when its process dies. Clients
+/// do not send such a submission again, because it may have been the cause.
+pub(super) const LEADER_LOST: &str = "anneal-leader-lost";
 /// A member that has just lost its leader waits this long for the next before it says that there is none.
 const ELECTION_PATIENCE: Duration = Duration::from_millis(1500);
 /// A leader that does not answer a brisk call within this is taken to be frozen or cut off.
@@ -197,9 +200,17 @@ impl There {
         asked::pass_on(request.metadata_mut());
         traces::pass_on(request.metadata_mut());
         let answer = ask(self.channel, request).await;
-        answer.map_err(|status| match status.details().is_empty() {
-            false => status,
-            true => unreachable(&self.leader, status.message(), was_sent(&status)),
+        answer.map_err(|status| {
+            if !status.details().is_empty() {
+                return status;
+            }
+            let mut error = unreachable(&self.leader, status.message(), was_sent(&status));
+            // The transport reports failed connects and keep-alive timeouts as `Unavailable`.
+            if status.code() != Code::Unavailable {
+                let mark = MetadataValue::from_static("1");
+                error.metadata_mut().insert(LEADER_LOST, mark);
+            }
+            error
         })
     }
 }

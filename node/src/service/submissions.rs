@@ -1,6 +1,13 @@
 //! Submissions: taken in here or passed on to the leader as they come.
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{
+    collections::VecDeque,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use anneal_proto::v1::{self, stacks_client::StacksClient, submit_chunk::Chunk};
 use anneal_statemachine::{StateMachine, id::Revision, level::Feature};
@@ -10,7 +17,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::{
     Api,
-    forward::{Place, place},
+    forward::{LEADER_LOST, Place, There, place},
     status::refused,
 };
 use crate::{
@@ -18,10 +25,10 @@ use crate::{
         caller::{Caller, KnownBy},
         permit::{Permit, refused as not_allowed},
     },
-    submit::{Answer, Received, Receiver, Refused},
+    submit::{Answer, Received, Receiver, Refused, Unavailable},
 };
 
-/// A client that sends nothing for this long holds the room of others.
+/// An upload that sends nothing for this long is dropped, which frees its memory.
 const CHUNK_PATIENCE: Duration = Duration::from_secs(30);
 
 impl Api {
@@ -31,25 +38,55 @@ impl Api {
         request: Request<Streaming<v1::SubmitChunk>>,
     ) -> Result<Response<v1::SubmitReply>, Status> {
         if let Place::There(leader) = place(&self.replica, request.metadata()).await? {
-            let permit = Permit::of(&request)?;
-            let mut chunks = Chunks::of(request);
-            // Whoever has no header there is refused, and so is a second one.
-            let first = self.next(&permit, &mut chunks).await?;
-            // One that breaks off here arrives without its end there, and is refused.
-            let rest = chunks.unpacked.into_iter().map(Ok);
-            let rest = tokio_stream::iter(rest).chain(chunks.arriving);
-            let rest = rest.map_while(Result::ok);
-            let rest = rest.take_while(is_text_or_end);
-            let chunks = tokio_stream::iter(first).chain(rest);
-            return leader
-                .ask_patiently(chunks, |channel, chunks| async move {
-                    StacksClient::new(channel).submit(chunks).await
-                })
-                .await;
+            return self.forward_submission(leader, request).await;
         }
         let received = self.receive(request).await?;
-        let answer = self.submitter.submit(received).await.map_err(refused)?;
-        Ok(Response::new(submitted(answer)))
+        // Without this response, the client could not tell a shutdown from a crash.
+        let answer = tokio::select! {
+            biased;
+            answer = self.submitter.submit(received) => answer,
+            () = self.stop.cancelled() => Err(stopping()),
+        };
+        Ok(Response::new(submitted(answer.map_err(refused)?)))
+    }
+
+    /// Streams a submission to the leader. Dropping the future resets that stream, which cancels
+    /// the compilation there.
+    async fn forward_submission(
+        &self,
+        leader: There,
+        request: Request<Streaming<v1::SubmitChunk>>,
+    ) -> Result<Response<v1::SubmitReply>, Status> {
+        let permit = Permit::of(&request)?;
+        let mut chunks = Chunks::of(request);
+        // Whoever has no header there is refused, and so is a second one.
+        let first = self.next(&permit, &mut chunks).await?;
+        // One that breaks off here arrives without its end there, and is refused.
+        let rest = chunks.unpacked.into_iter().map(Ok);
+        let rest = tokio_stream::iter(rest).chain(chunks.arriving);
+        let rest = rest.map_while(Result::ok);
+        let uploaded = Arc::new(AtomicBool::new(false));
+        let rest = rest.take_while(is_text_or_end).map({
+            let uploaded = Arc::clone(&uploaded);
+            move |chunk| {
+                uploaded.fetch_or(
+                    matches!(chunk.chunk, Some(Chunk::End(_))),
+                    Ordering::Relaxed,
+                );
+                chunk
+            }
+        });
+        let chunks = tokio_stream::iter(first).chain(rest);
+        let answer = leader.ask_patiently(chunks, |channel, chunks| async move {
+            StacksClient::new(channel).submit(chunks).await
+        });
+        answer.await.map_err(|mut status| {
+            if !uploaded.load(Ordering::Relaxed) {
+                // The leader had not begun to compile, so this submission did not crash it.
+                status.metadata_mut().remove(LEADER_LOST);
+            }
+            status
+        })
     }
 
     /// The whole submission, with the memory that it may use.
@@ -60,14 +97,12 @@ impl Api {
         let permit = Permit::of(&request)?;
         let mut chunks = Chunks::of(request);
         let limits = Arc::clone(&self.submitter.compilers.built_in.limits);
-        let mut receiver = Receiver::new(limits, self.memory.claim());
+        let mut receiver = Receiver::new(limits, self.submitter.memory.claim());
         while let Some(chunk) = self.next(&permit, &mut chunks).await? {
             receiver.take(chunk).map_err(refused)?;
             receiver.make_room().await.map_err(refused)?;
         }
-        let received = put_together(receiver).await.map_err(refused)?;
-        received.memory.is_received();
-        Ok(received)
+        put_together(receiver).await.map_err(refused)
     }
 
     /// The next chunk. What it asks for may be asked for.
@@ -166,6 +201,15 @@ async fn put_together(receiver: Receiver) -> Result<Received, Refused> {
     }
     let received = spawn_blocking(move || receiver.end()).await;
     received.map_err(|error| Refused::Internal(error.to_string()))?
+}
+
+fn stopping() -> Refused {
+    Refused::Unavailable(Unavailable {
+        reason: "stopped",
+        message: "this member is shutting down".to_owned(),
+        outcome_unknown: true,
+        ..Unavailable::default()
+    })
 }
 
 fn stalled() -> Refused {

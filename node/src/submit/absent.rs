@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use anneal_proto::v1;
-use anneal_template::{Limits, render_template, today};
+use anneal_template::{Limits, declared_parameters, render_template};
 use serde_json::{Map, Value};
 
 use super::{
@@ -133,7 +133,7 @@ fn parameters(
 /// The parameters that a template declares; `None`: it can't be read, which is told when it is compiled.
 fn declared(template: &[u8]) -> Option<Map<String, Value>> {
     let text = std::str::from_utf8(template).ok()?;
-    match today(text, &Limits::default()).ok()?["parameters"].take() {
+    match declared_parameters(text, &Limits::default()).ok()? {
         Value::Object(declared) => Some(declared),
         _ => Some(Map::new()),
     }

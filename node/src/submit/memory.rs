@@ -1,17 +1,18 @@
 //! Memory for what is submitted: as much as the machine gives beside what this member needs for all else.
 //!
-//! Each submission claims what it is expected to take, from its first text on, and more if it turns out to take more. Whoever
-//! does not fit beside the others waits, for a time; what would not fit alone is refused at once. Knows nothing of what is
-//! submitted.
+//! An upload holds only the bytes that have arrived. It reserves nothing and never waits, so a
+//! stalled upload cannot delay other requests. A submission reserves its working memory when its turn
+//! to be compiled comes, and more if it turns out to need more. If that does not fit beside the
+//! others, the submission waits for a limited time. A submission that could never fit is rejected.
 
 use std::{
     collections::BTreeMap,
     fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     time::Duration,
 };
 
-use anneal_template::Allowance;
+use anneal_template::{Allowance, Budget, Limits};
 use tokio::{
     runtime::Handle,
     sync::Notify,
@@ -33,8 +34,11 @@ const KEPT_PART: u64 = 8;
 const KEPT_BYTES: u64 = 256 << 20;
 /// Small submissions take of what is kept, so that they never wait behind a large one: up to this each,
 const SMALL_BYTES: u64 = 2 << 20;
-/// and this together.
+/// and this for all of one namespace.
 const SMALL_TOGETHER_BYTES: u64 = 32 << 20;
+/// Memory that a text needs until it is in the log, as a multiple of its size: the text, its syntax
+/// tree, and the compiled definitions.
+const WORKING_FACTOR: u64 = 4;
 
 /// The memory for submissions of a member; clones share it.
 #[derive(Clone)]
@@ -54,6 +58,8 @@ struct Shared {
 struct Held {
     next: u64,
     claims: BTreeMap<u64, Share>,
+    /// The namespace of each claim that has one.
+    namespaces: BTreeMap<u64, String>,
     given_back_at: Option<Instant>,
 }
 
@@ -64,8 +70,8 @@ struct Share {
     used: u64,
     /// So much it will use, that included.
     expected: u64,
-    /// It grows without waiting for those that are still being received.
-    is_whole: bool,
+    /// Whether compilation has begun. Until then, `expected` equals `used`.
+    is_working: bool,
 }
 
 impl Share {
@@ -88,33 +94,104 @@ enum Verdict {
 }
 
 impl Held {
-    /// Whether a submission may have this share, while so much memory is free.
+    /// Whether the memory that ended submissions have released is visible as free by now.
+    fn is_settled(&self) -> bool {
+        let given_back = self.given_back_at;
+        given_back.is_none_or(|at| at.elapsed() > GIVEN_BACK_WITHIN)
+    }
+
+    fn others(&self, id: u64) -> impl Iterator<Item = (u64, Share)> {
+        let claims = self.claims.iter().map(|(other, share)| (*other, *share));
+        claims.filter(move |(other, _)| *other != id)
+    }
+
+    /// Returns the other claims of the same namespace.
+    fn neighbours(&self, id: u64) -> impl Iterator<Item = (u64, Share)> {
+        let namespace = self.namespaces.get(&id);
+        let others = self.others(id);
+        others.filter(move |(other, _)| self.namespaces.get(other) == namespace)
+    }
+
+    /// Whether a submission of `bytes` may use the memory that is kept for small ones.
+    fn fits_as_small(&self, id: u64, bytes: u64) -> bool {
+        let small = |(_, share): (u64, Share)| Some(share.expected).filter(|it| *it <= SMALL_BYTES);
+        bytes <= SMALL_BYTES
+            && bytes + self.neighbours(id).filter_map(small).sum::<u64>() <= SMALL_TOGETHER_BYTES
+            && bytes + self.others(id).filter_map(small).sum::<u64>() <= KEPT_BYTES
+    }
+
+    /// Returns `Never` if `needed` more bytes would not be free even after all others have ended.
+    fn never(&self, id: u64, needed: u64, free: u64) -> Option<Verdict> {
+        let there = free + self.others(id).map(|(_, share)| share.used).sum::<u64>();
+        (needed > there).then_some(Verdict::Never { needed, there })
+    }
+
+    /// Decides whether a submission may have this share for its compilation.
     fn judge(&self, id: u64, wanted: Share, memory: impl FnOnce() -> Option<Memory>) -> Verdict {
-        let others = || self.claims.iter().filter(|(other, _)| **other != id);
-        if wanted.expected <= SMALL_BYTES {
-            let small = others().map(|(_, share)| share.expected);
-            let small: u64 = small.filter(|expected| *expected <= SMALL_BYTES).sum();
-            if small + wanted.expected <= SMALL_TOGETHER_BYTES {
-                return Verdict::Granted;
-            }
+        if self.fits_as_small(id, wanted.expected) {
+            return Verdict::Granted;
         }
         let Some(memory) = memory() else {
             return Verdict::Granted;
         };
         let free = memory.free.saturating_sub(kept(memory.limit));
-        let needed = wanted.ahead();
-        // Those that came later stand still until this one has what it needs: several that are half received never wait for
-        // each other without end.
-        let before = others().filter(|(other, share)| **other < id || share.is_whole);
-        let before: u64 = before.map(|(_, share)| share.ahead()).sum();
-        if needed.saturating_add(before) <= free {
+        let reserved: u64 = self.others(id).map(|(_, share)| share.ahead()).sum();
+        match wanted.ahead().saturating_add(reserved) <= free {
+            true => Verdict::Granted,
+            false => self
+                .never(id, wanted.ahead(), free)
+                .unwrap_or(Verdict::Later),
+        }
+    }
+
+    /// Decides whether an upload may continue that has `received` bytes and will have `announced`.
+    fn judge_upload(
+        &self,
+        id: u64,
+        (received, announced): (u64, u64),
+        memory: impl FnOnce() -> Option<Memory>,
+    ) -> Verdict {
+        let working = announced.saturating_mul(WORKING_FACTOR);
+        if self.fits_as_small(id, working) {
             return Verdict::Granted;
         }
-        let there = free + others().map(|(_, share)| share.used).sum::<u64>();
-        match needed > there {
-            true => Verdict::Never { needed, there },
-            false => Verdict::Later,
+        let Some(memory) = memory() else {
+            return Verdict::Granted;
+        };
+        let free = memory.free.saturating_sub(kept(memory.limit));
+        if let Some(never) = self.never(id, working.saturating_sub(received), free) {
+            return never;
         }
+        // The uploads and queued submissions of a namespace may hold as much as it could compile
+        // at once, which leaves most of the memory to other namespaces. The oldest has priority.
+        let older = self.neighbours(id);
+        let older = older.filter(|(other, share)| *other < id && !share.is_working);
+        let older: u64 = older.map(|(_, share)| share.used).sum();
+        let held = older + received;
+        let fits = match older {
+            0 => announced.saturating_sub(received) < free,
+            _ => held * WORKING_FACTOR <= free + held,
+        };
+        if fits {
+            Verdict::Granted
+        } else {
+            Verdict::Later
+        }
+    }
+}
+
+fn busy(message: String) -> Refused {
+    Refused::Unavailable(Unavailable {
+        reason: "busy",
+        message,
+        ..Unavailable::default()
+    })
+}
+
+fn no_memory(needed: u64, there: u64) -> Refused {
+    Refused::NoMemory {
+        needed: Bytes(needed),
+        there: Bytes(there),
     }
 }
 
@@ -153,6 +230,7 @@ impl Pool {
             shared: self.shared.clone(),
             id,
             refused: Mutex::default(),
+            budget: OnceLock::new(),
         })))
     }
 }
@@ -172,12 +250,15 @@ struct Place {
     id: u64,
     /// Why there was no more.
     refused: Mutex<Option<Refused>>,
+    /// The budget that all jobs of the submission share.
+    budget: OnceLock<Budget>,
 }
 
 impl Drop for Place {
     fn drop(&mut self) {
         let mut held = self.shared.held();
         let share = held.claims.remove(&self.id).unwrap_or_default();
+        held.namespaces.remove(&self.id);
         if share.used > SMALL_BYTES {
             held.given_back_at = Some(Instant::now());
             tracing::debug!(
@@ -204,6 +285,73 @@ impl Claim {
     /// For whoever has the process to himself.
     pub fn unbounded() -> Self {
         Self(None)
+    }
+
+    /// Records the namespace of the submission.
+    pub(crate) fn belongs_to(&self, namespace: &str) {
+        if let Some(place) = &self.0 {
+            let namespaces = &mut place.shared.held().namespaces;
+            namespaces.insert(place.id, namespace.to_owned());
+        }
+    }
+
+    /// Returns the submission's budget, which is created from `limits` on first use.
+    pub(crate) fn budget(&self, limits: &Limits) -> Budget {
+        match &self.0 {
+            Some(place) => place.budget.get_or_init(|| Budget::new(limits)).clone(),
+            None => Budget::new(limits),
+        }
+    }
+
+    /// Accounts for an upload that has `received` bytes so far, and will have `announced`.
+    ///
+    /// Does not wait for other submissions: an unread upload would block all calls that share its
+    /// connection, such as those that another member forwards.
+    ///
+    /// # Errors
+    /// Unavailable: there is no room now. Too large: there never will be.
+    pub(crate) async fn upload(&self, received: usize, announced: usize) -> Result<(), Refused> {
+        let Some(place) = &self.0 else { return Ok(()) };
+        let sizes = (received as u64, announced as u64);
+        place.put(|share| (share.used, share.expected) = (sizes.0, sizes.0));
+        let judge = || {
+            let held = place.shared.held();
+            let verdict = held.judge_upload(place.id, sizes, &place.shared.machine);
+            (verdict, held.is_settled())
+        };
+        let given_up = Instant::now() + GIVEN_BACK_WITHIN;
+        loop {
+            match judge() {
+                (Verdict::Granted, _) => return Ok(()),
+                (Verdict::Never { needed, there }, true) => return Err(no_memory(needed, there)),
+                (Verdict::Never { .. }, false) if Instant::now() < given_up => {
+                    sleep(LOOK_AGAIN).await
+                }
+                _ => {
+                    let message = "this member has no memory for another upload in this namespace; \
+                                   try again when the earlier ones have ended";
+                    return Err(busy(message.to_owned()));
+                }
+            }
+        }
+    }
+
+    /// Reserves the working memory for the uploaded texts, before they are first compiled.
+    ///
+    /// # Errors
+    /// As [`Self::expect`].
+    pub(crate) async fn reserve(&self) -> Result<(), Refused> {
+        let Some(place) = &self.0 else { return Ok(()) };
+        let now = place.share();
+        if now.is_working {
+            return Ok(());
+        }
+        let wanted = Share {
+            expected: now.used.saturating_mul(WORKING_FACTOR),
+            is_working: true,
+            ..now
+        };
+        place.grow(wanted).await
     }
 
     /// The submission uses so much by now, and will use so much in all: waits until there is as much.
@@ -246,20 +394,17 @@ impl Claim {
         }
     }
 
-    /// All of it has come: from now on it only grows by what it is found to need.
-    pub(crate) fn is_received(&self) {
-        if let Some(place) = &self.0 {
-            place.put(|share| share.is_whole = true);
-        }
-    }
-
     /// Who is to be asked when more turns out to be needed; blocks until it can be had.
     pub(crate) fn allowance(&self) -> Allowance {
-        let Some(place) = self.0.clone() else {
+        // Weak, because the claim owns the budget that owns this allowance.
+        let Some(place) = self.0.as_ref().map(Arc::downgrade) else {
             return Allowance::default();
         };
         let runtime = Handle::current();
-        Allowance::asked_of(move |bytes| place.takes(bytes as u64, &runtime))
+        Allowance::asked_of(move |bytes| {
+            let place = place.upgrade();
+            place.is_some_and(|place| place.takes(bytes as u64, &runtime))
+        })
     }
 
     /// What an allowance said no to, if it did.
@@ -293,16 +438,22 @@ impl Place {
 
     /// Uses so much more. Whether there was as much.
     fn takes(&self, bytes: u64, runtime: &Handle) -> bool {
-        let mut now = self.share();
-        now.used += bytes;
-        if now.used <= now.expected {
-            self.put(|share| *share = now);
-            return true;
-        }
-        // In steps: whoever takes little by little does not ask each time.
-        now.expected = now.used + now.used / 8;
-        match runtime.block_on(self.grow(now)) {
-            Ok(()) => true,
+        let now = self.share();
+        let used = now.used.saturating_add(bytes);
+        // In steps, so that many small allocations do not each read the machine's memory.
+        let wanted = Share {
+            expected: used.saturating_add(used / 8),
+            ..now
+        };
+        let granted = match used <= now.expected {
+            true => Ok(()),
+            false => runtime.block_on(self.grow(wanted)),
+        };
+        match granted {
+            Ok(()) => {
+                self.put(|share| share.used = used);
+                true
+            }
             Err(refused) => {
                 *self.refused() = Some(refused);
                 false
@@ -318,10 +469,7 @@ impl Place {
                 match verdict {
                     Verdict::Granted => return Ok(()),
                     Verdict::Never { needed, there } if is_settled => {
-                        return Err(Refused::NoMemory {
-                            needed: Bytes(needed),
-                            there: Bytes(there),
-                        });
+                        return Err(no_memory(needed, there));
                     }
                     Verdict::Never { .. } | Verdict::Later => {
                         // Whoever gives back says so before that can be seen.
@@ -335,14 +483,10 @@ impl Place {
         };
         let patience = self.shared.patience;
         timeout(patience, granted).await.unwrap_or_else(|_| {
-            Err(Refused::Unavailable(Unavailable {
-                reason: "busy",
-                message: format!(
-                    "this member is taking in as much as it can hold, and had no room for {} s",
-                    patience.as_secs()
-                ),
-                ..Unavailable::default()
-            }))
+            Err(busy(format!(
+                "this member is taking in as much as it can hold, and had no room for {} s",
+                patience.as_secs()
+            )))
         })
     }
 
@@ -355,11 +499,7 @@ impl Place {
         {
             *share = wanted;
         }
-        let given_back = held.given_back_at;
-        (
-            verdict,
-            given_back.is_none_or(|at| at.elapsed() > GIVEN_BACK_WITHIN),
-        )
+        (verdict, held.is_settled())
     }
 }
 
@@ -372,11 +512,11 @@ mod tests {
     const MIB: u64 = 1 << 20;
     const LONG: Duration = Duration::from_secs(60);
 
-    fn share(used: u64, expected: u64, is_whole: bool) -> Share {
+    fn share(used: u64, expected: u64, is_working: bool) -> Share {
         Share {
             used: used * MIB,
             expected: expected * MIB,
-            is_whole,
+            is_working,
         }
     }
 
@@ -410,12 +550,48 @@ mod tests {
         assert!(matches!(beside(1_126), Verdict::Never { .. }));
     }
 
-    #[test]
-    fn the_older_of_two_that_are_half_received_goes_first() {
-        let claims = [share(100, 500, false), share(100, 500, false)];
-        let wanted = share(100, 600, false);
-        assert_eq!(judged(&claims, 0, wanted, 800), Verdict::Granted);
-        assert_eq!(judged(&claims, 1, wanted, 800), Verdict::Later);
+    fn claim_in(pool: &Pool, namespace: &str) -> Claim {
+        let claim = pool.claim();
+        claim.belongs_to(namespace);
+        claim
+    }
+
+    #[tokio::test]
+    async fn stalled_uploads_reserve_nothing() {
+        let (pool, _free) = pool(1_000, Duration::from_millis(1));
+        let stalled: Vec<Claim> = (0..100).map(|_| claim_in(&pool, "slow")).collect();
+        for claim in &stalled {
+            claim.upload(1, mib(200)).await.unwrap();
+        }
+        let other = claim_in(&pool, "other");
+        other.upload(mib(200), mib(200)).await.unwrap();
+        other.reserve().await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn uploads_of_one_namespace_leave_memory_for_others() {
+        let (pool, free) = pool(1_000, LONG);
+        let (first, second) = (claim_in(&pool, "slow"), claim_in(&pool, "slow"));
+        free.store(700, Ordering::Relaxed);
+        first.upload(mib(150), mib(160)).await.unwrap();
+        let refused = second.upload(mib(150), mib(160)).await;
+        assert!(
+            matches!(&refused, Err(Refused::Unavailable(why)) if why.reason == "busy"),
+            "{refused:?}"
+        );
+        let other = claim_in(&pool, "other");
+        other.upload(mib(150), mib(160)).await.unwrap();
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn one_large_allocation_is_checked_in_full() {
+        let (pool, _free) = pool(1_000, LONG);
+        let claim = pool.claim();
+        let taken = tokio::task::spawn_blocking(move || claim.take(mib(2_000))).await;
+        assert!(
+            matches!(taken, Ok(Err(Refused::NoMemory { .. }))),
+            "{taken:?}"
+        );
     }
 
     #[test]
@@ -449,7 +625,6 @@ mod tests {
         let (pool, free) = pool(1_000, LONG);
         let (first, second) = (pool.claim(), pool.claim());
         first.expect(0, mib(600)).await.unwrap();
-        first.is_received();
         let waiting = second.expect(0, mib(600));
         tokio::pin!(waiting);
         let early = timeout(LOOK_AGAIN * 2, &mut waiting).await;

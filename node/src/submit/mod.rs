@@ -14,7 +14,9 @@ mod export;
 #[cfg(test)]
 mod fake;
 mod import;
+mod inquiry;
 mod inside;
+mod lanes;
 mod members;
 mod memory;
 mod metadata;
@@ -35,6 +37,7 @@ mod stage;
 mod stored;
 mod submitter;
 mod suspend;
+mod work;
 mod workers;
 
 pub use catalog::catalog;
@@ -61,3 +64,4 @@ pub use stage::KNOWN_BYTES;
 pub(crate) use stored::{read_fragment, read_head, read_parameters, stored_head};
 pub(crate) use submitter::NO_SNAPSHOT;
 pub use submitter::{Answer, Asked, Submitter};
+pub(crate) use work::evaluate_for_read;

@@ -90,25 +90,13 @@ impl Compiler {
     /// # Errors
     /// Whatever the user must mend; and if the verb does not fit what is there.
     pub fn prepare(&self, received: &Received, stored: &dyn Stored) -> Result<Prepared, Refused> {
-        let prepared = self.within(received).work_out(received, stored);
+        let prepared = self.within(&received.memory).work_out(received, stored);
         // Of what ends for want of memory the compiler only says where.
         received.memory.check()?;
         let prepared = prepared?;
         // A preview says so too.
         stage::check(&prepared.difference)?;
         Ok(prepared)
-    }
-
-    /// The same compiler, which asks before it uses more memory than the submission has.
-    fn within(&self, received: &Received) -> Self {
-        let limits = Limits {
-            memory: received.memory.allowance(),
-            ..Limits::clone(&self.limits)
-        };
-        Self {
-            limits: Arc::new(limits),
-            ..self.clone()
-        }
     }
 
     fn work_out(&self, received: &Received, stored: &dyn Stored) -> Result<Prepared, Refused> {
@@ -225,7 +213,7 @@ impl Compiler {
             left: received.is_export.then_some(&received.left),
         };
         let declared = self
-            .within(received)
+            .within(&received.memory)
             .declare(0, &given, &nothing, options, None);
         received.memory.check()?;
         let (declared, left) = declared?;

@@ -5,11 +5,12 @@ use std::{collections::VecDeque, iter::zip};
 
 use anneal_statemachine::{
     command::{Change, CommandKind, CommitStaged, Difference, StagePart},
-    id::{RequestId, Revision},
+    id::Revision,
     outcome::{Outcome, Rejection},
 };
 
 use super::{
+    inquiry::stage_id,
     reading::Stored,
     refusal::{Refused, Unavailable},
     stage::{self, Proposal},
@@ -66,7 +67,7 @@ impl Submitter {
         let Proposal { parts, rest } = divided(difference).await?;
         let change = asked.with(changing.with(rest));
         // A new name for each attempt: the parts of one that was overtaken must not mix with those of the next.
-        let stage = RequestId(*uuid::Uuid::now_v7().as_bytes());
+        let stage = stage_id(asked.request);
         let stack = self.replica.stack(&asked.namespace, &asked.name);
         let stack = stack.map(|now| now.id);
         let parts = zip(0.., parts).map(|(part, content)| StagePart {

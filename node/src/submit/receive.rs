@@ -19,8 +19,8 @@ const TEXTS_LIMIT: usize = 10_000;
 /// All texts of one submission together are at most so many times as large as a template may be: there is room for as much in
 /// files.
 const TEXTS_TOGETHER: usize = 2;
-/// Memory that a text needs at least until it is in the log, as so many times its size: itself, its tree, and what is compiled.
-const WORKED_OUT: usize = 4;
+/// Bytes of template that take as much memory as one value of an export, which is parsed as a whole.
+const EXPORT_VALUE_BYTES: usize = 25;
 /// What moves the bound of templates.
 const TEMPLATE_FLAG: &str = "--max-template-bytes";
 /// A text is kept in pieces of up to so many bytes until it is whole: one that grew in one piece would be copied again and again.
@@ -169,6 +169,8 @@ pub struct Receiver {
     header: Option<v1::SubmitHeader>,
     texts: Vec<Arriving>,
     bytes: usize,
+    /// Upper bound of the number of JSON values in the export so far.
+    export_values: usize,
     whole: bool,
 }
 
@@ -177,8 +179,8 @@ pub struct Receiver {
 struct Arriving {
     kind: Kind,
     name: String,
-    /// What has come, in order, in pieces: what there is room for is added to the last one. Of a text that said how large it is
-    /// there is one.
+    /// What has come, in order, in pieces. Nothing is allocated for the announced size, because the
+    /// upload may stall.
     pieces: Vec<Vec<u8>>,
     bytes: usize,
     /// As it said itself; 0: it did not.
@@ -197,10 +199,6 @@ impl Arriving {
     }
 
     fn take(&mut self, part: &[u8]) {
-        if self.pieces.is_empty() {
-            self.pieces
-                .push(Vec::with_capacity(self.told_bytes.max(part.len())));
-        }
         self.bytes += part.len();
         match self.pieces.last_mut() {
             Some(last) if last.len() + part.len() <= last.capacity().max(PIECE_BYTES) => {
@@ -262,6 +260,7 @@ impl Receiver {
             header: None,
             texts: Vec::new(),
             bytes: 0,
+            export_values: 0,
             whole: false,
         }
     }
@@ -276,6 +275,7 @@ impl Receiver {
                 header.namespace = namespace(&header.namespace)?.to_owned();
                 check_name("stack name", &header.name)?;
                 author(&header.by)?;
+                self.memory.belongs_to(&header.namespace);
                 self.header = Some(header);
                 Ok(())
             }
@@ -307,6 +307,10 @@ impl Receiver {
         text.take(&part.data);
         text.check(&self.limits)?;
         self.bytes += part.data.len();
+        if kind == Kind::Export {
+            let separators = part.data.iter().filter(|byte| b",[{".contains(byte));
+            self.export_values += separators.count();
+        }
         let limit = self.limits.text_bytes.saturating_mul(TEXTS_TOGETHER);
         match self.expected_bytes() > limit {
             true => Err(TooLarge::Bytes {
@@ -340,13 +344,13 @@ impl Receiver {
         Ok(())
     }
 
-    /// Waits until there is memory for all that is to be made of what has come, and of what is sure to come.
+    /// Accounts for the bytes received so far.
     ///
     /// # Errors
-    /// There is none.
+    /// The submission can never fit into memory, or does not fit beside the namespace's other uploads.
     pub async fn make_room(&self) -> Result<(), Refused> {
-        let expected = self.expected_bytes().saturating_mul(WORKED_OUT);
-        self.memory.expect(self.bytes, expected).await
+        let announced = self.expected_bytes() + self.export_values * EXPORT_VALUE_BYTES;
+        self.memory.upload(self.bytes, announced).await
     }
 
     /// Bytes of all texts that have come, and of what is sure to come of the last.

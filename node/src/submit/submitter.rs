@@ -11,9 +11,12 @@ use anneal_statemachine::{
     outcome::{Outcome, Rejection},
 };
 use anneal_template::Moved;
-use tokio::{sync::Semaphore, time::timeout};
+use tokio::time::timeout;
 
 use super::{
+    inquiry::INQUIRY_BASE,
+    lanes::Lanes,
+    memory::Pool,
     prepare::{Compiler, Prepared},
     propose::Changing,
     questions::Questions,
@@ -26,12 +29,11 @@ use super::{
     workers::Compilers,
 };
 use crate::{
+    machine::Machine,
     preview,
     replica::{Committed, Replica},
 };
 
-/// Submissions worked out at once. More would only share the same cores, each holding its texts in memory meanwhile.
-const WORKED_OUT_AT_ONCE: usize = 2;
 /// A change that others overtake this often is given up: it would never get through.
 pub(super) const ATTEMPTS: u32 = 10;
 /// A large change that is being taken in gets this long before the next one is told to come again.
@@ -87,7 +89,9 @@ pub struct Asked {
 pub struct Submitter {
     pub(crate) replica: Replica,
     pub(crate) compilers: Compilers,
-    permits: Arc<Semaphore>,
+    /// Memory for uploads and compilations.
+    pub(crate) memory: Pool,
+    pub(super) lanes: Arc<Lanes>,
 }
 
 impl Submitter {
@@ -96,8 +100,15 @@ impl Submitter {
         Self {
             replica,
             compilers: Compilers::new(compiler),
-            permits: Arc::new(Semaphore::new(WORKED_OUT_AT_ONCE)),
+            memory: Pool::of(Machine::here(None)),
+            lanes: Arc::new(Lanes::new()),
         }
+    }
+
+    /// Takes memory from `memory` instead of from all that the machine has.
+    #[must_use]
+    pub fn with_memory(self, memory: Pool) -> Self {
+        Self { memory, ..self }
     }
 
     /// With all types that the cluster knows now.
@@ -121,9 +132,13 @@ impl Submitter {
         // What is accepted is decided by the log, whatever this member knew when it was worked out. What is refused must
         // follow from everything decided before.
         let mut sure = false;
-        if !self.replica.heard_quorum_within(LIKELY_WITHIN) {
+        let is_inquiry = asked.base == Some(INQUIRY_BASE);
+        if is_inquiry || !self.replica.heard_quorum_within(LIKELY_WITHIN) {
             self.make_sure().await?;
             sure = true;
+        }
+        if is_inquiry && let Some(answer) = self.inquire(asked.request) {
+            return answer;
         }
         if let Some(answer) = self.answered(asked.request) {
             return answer;
@@ -222,8 +237,10 @@ impl Submitter {
             // As a preview does: what it has shown can only be shown again then.
             self.wait_until_taken_in(&namespace, &name).await?;
         }
+        let whole = Arc::clone(&received);
         let (prepared, spares) = self
-            .work(move |compiler, replica| {
+            .work_on(&received, move |compiler, replica| {
+                let received = whole;
                 let prepared = compiler.prepare(&received, replica)?;
                 if let Some(shown) = &received.header.plan_id {
                     let now = preview::plan_now(compiler, replica, &received, &prepared)?;
@@ -237,7 +254,7 @@ impl Submitter {
             return Ok(prepared);
         }
         self.wait_until_taken_in(&namespace, &name).await?;
-        self.work(move |compiler, replica| {
+        self.work_on(&received, move |compiler, replica| {
             preview::spare_protected(compiler, replica, &prepared)?;
             Ok(prepared)
         })
@@ -252,7 +269,7 @@ impl Submitter {
         let received = Arc::new(received);
         let whole = Arc::clone(&received);
         let validated = self
-            .work(move |compiler, _| compiler.validate(&whole))
+            .work_on(&received, move |compiler, _| compiler.validate(&whole))
             .await?;
         let mut warnings = validated.warnings;
         warnings.extend(self.ask(validated.questions, &received).await?);
@@ -273,9 +290,11 @@ impl Submitter {
         if answers.is_empty() {
             return Ok(Vec::new());
         }
-        let received = Arc::clone(received);
-        self.work(move |compiler, _| answers.told(&received.document.data, &compiler.limits))
-            .await
+        let document = received.document.data.clone();
+        self.work_on(received, move |compiler, _| {
+            answers.told(&document, &compiler.limits)
+        })
+        .await
     }
 
     /// Goes back to a revision, or to the last settled one, as leader.
@@ -379,29 +398,31 @@ impl Submitter {
             }
         );
         let goes_on = has_failed && self.gone_on_to(&now, to)? == now.revision;
-        let difference = self
-            .work(move |compiler, replica| {
-                let mut difference = rollback_difference(replica, &now, to)?;
-                difference.action = action;
-                // Nobody has declared anything since.
-                difference.goes_on = goes_on;
-                if has_failed {
-                    refuse_what_failed(replica, &now, &mut difference)?;
-                }
-                let set = difference.set.iter_mut();
-                for definition in set.filter_map(|set| set.definition.as_mut()) {
-                    suspend::put(&compiler.registry, definition, now.options.suspended);
-                }
-                note_renamed(
-                    &compiler.registry,
-                    replica,
-                    &now,
-                    &Moved::new(),
-                    &mut difference,
-                )?;
-                Ok(difference)
-            })
-            .await?;
+        let job = move |compiler: &Compiler, replica: &Replica| {
+            let mut difference = rollback_difference(replica, &now, to)?;
+            difference.action = action;
+            // Nobody has declared anything since.
+            difference.goes_on = goes_on;
+            if has_failed {
+                refuse_what_failed(replica, &now, &mut difference)?;
+            }
+            let set = difference.set.iter_mut();
+            for definition in set.filter_map(|set| set.definition.as_mut()) {
+                suspend::put(&compiler.registry, definition, now.options.suspended);
+            }
+            note_renamed(
+                &compiler.registry,
+                replica,
+                &now,
+                &Moved::new(),
+                &mut difference,
+            )?;
+            Ok(difference)
+        };
+        let difference = match has_failed {
+            true => self.work(job).await?,
+            false => self.work_in(&asked.namespace, job).await?,
+        };
         self.propose(asked, changing, difference).await
     }
 
@@ -499,26 +520,6 @@ impl Submitter {
             .read(|state| state.answered(request).cloned())?;
         let index = *self.replica.applied().borrow();
         Some(answer(Committed { index, outcome }))
-    }
-
-    /// Does something lengthy off the async threads, when its turn comes.
-    pub(crate) async fn work<T: Send + 'static>(
-        &self,
-        job: impl FnOnce(&Compiler, &Replica) -> Result<T, Refused> + Send + 'static,
-    ) -> Result<T, Refused> {
-        let permit = Arc::clone(&self.permits)
-            .acquire_owned()
-            .await
-            .map_err(|_| Refused::Internal("this member is stopping".to_owned()))?;
-        let (compiler, replica) = (self.compiler(), self.replica.clone());
-        let worked = tokio::task::spawn_blocking(move || {
-            // Kept until the work is over, even if nobody waits for it any more.
-            let _permit = permit;
-            job(&compiler, &replica)
-        });
-        worked.await.map_err(|error| {
-            Refused::Internal(format!("the submission broke the compiler: {error}"))
-        })?
     }
 
     /// Waits until no large change of the stack is being taken in, for what looks at the resources as they are.

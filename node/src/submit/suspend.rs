@@ -54,7 +54,7 @@ impl Submitter {
             }
             let base = now.revision;
             let difference = self
-                .work(move |compiler, replica| {
+                .work_in(&asked.namespace, move |compiler, replica| {
                     difference(&compiler.registry, replica, &now, sleeps)
                 })
                 .await?;

@@ -1,0 +1,70 @@
+//! Limits the number of concurrent compilations, separately for each namespace.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, PoisonError, Weak},
+};
+
+use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
+
+/// Jobs of one lane that run at the same time. More would only share the same cores.
+const JOBS_PER_LANE: usize = 2;
+/// Jobs of all namespaces that run at the same time, each on a thread of its own. A namespace waits
+/// for others only if 32 of them are busy.
+const JOBS_IN_TOTAL: usize = 64;
+
+/// The queue in which a job waits for its turn.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Lane {
+    /// Work that the cluster starts by itself, such as scaling and automatic rollbacks.
+    Cluster,
+    /// Requests for the stacks of one namespace.
+    Namespace(String),
+}
+
+/// All lanes of a member.
+pub(super) struct Lanes {
+    /// A lane exists while a job runs or waits in it.
+    lanes: Mutex<HashMap<Lane, Weak<Semaphore>>>,
+    total: Arc<Semaphore>,
+}
+
+/// Permission to run a job, until this value is dropped.
+pub(super) struct Turn {
+    _lane: OwnedSemaphorePermit,
+    _total: Option<OwnedSemaphorePermit>,
+}
+
+impl Lanes {
+    pub(super) fn new() -> Self {
+        Self {
+            lanes: Mutex::default(),
+            total: Arc::new(Semaphore::new(JOBS_IN_TOTAL)),
+        }
+    }
+
+    /// Waits until a job may run in `lane`.
+    pub(super) async fn turn(&self, lane: Lane) -> Result<Turn, AcquireError> {
+        let is_cluster = lane == Lane::Cluster;
+        let own = self.semaphore(lane).acquire_owned().await?;
+        let total = match is_cluster {
+            true => None,
+            false => Some(Arc::clone(&self.total).acquire_owned().await?),
+        };
+        Ok(Turn {
+            _lane: own,
+            _total: total,
+        })
+    }
+
+    fn semaphore(&self, lane: Lane) -> Arc<Semaphore> {
+        let mut lanes = self.lanes.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(semaphore) = lanes.get(&lane).and_then(Weak::upgrade) {
+            return semaphore;
+        }
+        lanes.retain(|_, semaphore| semaphore.strong_count() > 0);
+        let semaphore = Arc::new(Semaphore::new(JOBS_PER_LANE));
+        lanes.insert(lane, Arc::downgrade(&semaphore));
+        semaphore
+    }
+}
