@@ -14,10 +14,12 @@ use super::{Config, Encryption, Host};
 use crate::{
     access::sessions::Sessions,
     dispatch::Revise,
-    engine, programs,
+    engine,
+    machine::Machine,
+    programs,
     replica::Replica,
     service,
-    submit::{Compiler, Submitter},
+    submit::{Compiler, Pool, Submitter},
     worker,
 };
 
@@ -67,7 +69,8 @@ pub(super) async fn start(
 ) -> Result<Vec<Arc<dyn Part>>, String> {
     let mut compiler = Compiler::new(Arc::new(context.providers.clone()));
     compiler.limits = Arc::new(context.config.limits.clone());
-    let submitter = Submitter::new(context.replica.clone(), compiler);
+    let memory = Pool::of(Machine::here(context.config.memory_bytes));
+    let submitter = Submitter::new(context.replica.clone(), compiler).with_memory(memory);
     let revisions: Arc<dyn Revise> = Arc::new(submitter.clone());
     let (engine, handles) = engine::start(context, routes, Some(revisions))?;
     let workers = worker::mount(context, routes, handles.hub);

@@ -89,7 +89,7 @@ pub async fn preview(
         .await?;
     let whole = Arc::clone(&received);
     let (mut summary, mut resources, questions, left) = submitter
-        .work(move |compiler, replica| {
+        .work_on(&received, move |compiler, replica| {
             let received = whole;
             let mut prepared = compiler.prepare(&received, replica)?;
             let questions = std::mem::take(&mut prepared.questions);

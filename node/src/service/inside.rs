@@ -22,21 +22,24 @@ impl Api {
         let resource = asked.path.trim_end_matches('/').to_owned();
         let names = (whole.namespace.clone(), whole.name.clone());
         let id = StackId(whole.id);
-        let found = self.submitter.work(move |compiler, replica| {
-            let as_it_is = || replica.stack(&names.0, &names.1).filter(|now| now.id == id);
-            let now = as_it_is().ok_or_else(Refused::stack_changed)?;
-            if now.deleting {
-                // Nothing is declared any more.
-                return Ok(None);
-            }
-            let found = compiler.inside(replica, (&names.0, &names.1), &now, &resource);
-            // Parts of two revisions need not fit together.
-            let has_moved = || as_it_is().is_none_or(|later| later.revision != now.revision);
-            match found {
-                Err(_) if has_moved() => Err(Refused::stack_changed()),
-                found => found,
-            }
-        });
+        let namespace = whole.namespace.clone();
+        let found = self
+            .submitter
+            .work_in(&namespace, move |compiler, replica| {
+                let as_it_is = || replica.stack(&names.0, &names.1).filter(|now| now.id == id);
+                let now = as_it_is().ok_or_else(Refused::stack_changed)?;
+                if now.deleting {
+                    // Nothing is declared any more.
+                    return Ok(None);
+                }
+                let found = compiler.inside(replica, (&names.0, &names.1), &now, &resource);
+                // Parts of two revisions need not fit together.
+                let has_moved = || as_it_is().is_none_or(|later| later.revision != now.revision);
+                match found {
+                    Err(_) if has_moved() => Err(Refused::stack_changed()),
+                    found => found,
+                }
+            });
         let Some(found) = found.await.map_err(refused)? else {
             return Ok(whole);
         };

@@ -57,12 +57,11 @@ use tonic::service::RoutesBuilder;
 
 use crate::{
     access::sessions::Sessions,
-    machine::Machine,
     member::{Context, Host},
     observe::Observer,
     overview::Overviews,
     replica::Replica,
-    submit::{Pool, Submitter},
+    submit::Submitter,
 };
 
 /// The largest message that is taken, in bytes: a part of a text has 1 MiB, and there is nothing larger.
@@ -78,8 +77,6 @@ pub(crate) struct Api {
     pub(crate) observer: tokio_watch::Receiver<Option<Observer>>,
     /// Pictures of stacks, for all who look.
     pub(crate) overviews: Overviews,
-    /// For submissions.
-    pub(crate) memory: Pool,
     /// Where this member keeps what it knows.
     pub(crate) data_dir: PathBuf,
     /// Which machine this is.
@@ -107,7 +104,6 @@ pub fn mount(
         submitter,
         observer,
         overviews: Overviews::default(),
-        memory: Pool::of(Machine::here(context.config.memory_bytes)),
         data_dir: context.config.data_dir.clone(),
         host: context.host.clone(),
         before: Arc::clone(&context.before),

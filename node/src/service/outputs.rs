@@ -13,6 +13,7 @@ use crate::{
     access::disclosure::Disclosure,
     preview::values::{Secret, StackValues, present},
     replica::Replica,
+    submit::evaluate_for_read,
 };
 
 /// Whose outputs, and how they are to be shown.
@@ -42,6 +43,11 @@ impl Showing<'_> {
         &self,
         outputs: impl IntoIterator<Item = &'a stored::Output>,
     ) -> Vec<v1::Output> {
+        let outputs: Vec<_> = outputs.into_iter().collect();
+        evaluate_for_read(|| self.evaluate_all(&outputs))
+    }
+
+    fn evaluate_all(&self, outputs: &[&stored::Output]) -> Vec<v1::Output> {
         let (mut left, mut is_full) = (VALUES_BYTES, false);
         let mut shown = Vec::new();
         for output in outputs {

@@ -215,5 +215,6 @@ pub(super) fn compile_again(
         },
         files: &Files::new(),
     };
-    compiler.prepare_again(replica, now, before, &environment, &patch)
+    compiler
+        .on_separate_budget(|| compiler.prepare_again(replica, now, before, &environment, &patch))
 }
