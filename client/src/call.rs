@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::{Status, transport::ClientTlsConfig};
 
 use crate::{
+    crash::{self, CrashGuard},
     endpoint::{self, EndpointError, Headers, Line},
     error::{Attempts, Error, Verdict, judge},
     name::RequestId,
@@ -33,12 +34,14 @@ const BACK_OFF_LIMIT: Duration = Duration::from_secs(1);
 const REDIRECTS_A_ROUND: u32 = 3;
 
 /// How long an answer may take.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Pace {
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Pace<'a> {
     /// It comes at once or not at all.
     Brisk,
     /// It takes as long as it takes. Whether anybody is there is asked beforehand.
     Patient,
+    /// Like `Patient`, for a submission that is not sent again if it may have crashed a member.
+    Guarded(&'a CrashGuard),
 }
 
 /// What a call may leave behind when no answer comes.
@@ -89,7 +92,7 @@ impl Caller {
     /// taken it does not count: a member that ends in the middle of a large change leaves as long to find another one.
     pub(crate) async fn call<T, Ask, Answer>(
         &self,
-        pace: Pace,
+        pace: Pace<'_>,
         effect: Effect<'_>,
         ask: Ask,
     ) -> Result<T, Error>
@@ -124,7 +127,11 @@ impl Caller {
                     }) => {
                         tracing::debug!(endpoint = %address, %why, "passed over");
                         maybe_done |= this_maybe_done;
-                        if this_maybe_done && pace == Pace::Patient {
+                        if matches!(pace, Pace::Guarded(guard) if guard.has_tripped()) {
+                            let last = Attempts(vec![crash::last_attempt(&address, &why)]);
+                            return Err(gave_up(effect, maybe_done, last));
+                        }
+                        if this_maybe_done && !matches!(pace, Pace::Brisk) {
                             deadline += began.elapsed();
                         }
                         attempts.note(&address, why, silent);
@@ -153,7 +160,7 @@ impl Caller {
     async fn attempt<T, Ask, Answer>(
         &self,
         address: &str,
-        pace: Pace,
+        pace: Pace<'_>,
         cut: Duration,
         ask: &Ask,
     ) -> Result<T, Verdict>
@@ -168,12 +175,16 @@ impl Caller {
             Pace::Brisk => timeout(cut, ask(channel))
                 .await
                 .map_err(|_| silent(cut, true))?,
-            Pace::Patient => {
-                timeout(cut, is_there(channel.clone()))
+            Pace::Patient | Pace::Guarded(_) => {
+                let member = timeout(cut, is_there(channel.clone()))
                     .await
                     .map_err(|_| silent(cut, false))?
                     .map_err(|status| judge(&status))?;
-                ask(channel).await
+                let answer = ask(channel).await;
+                if let (Pace::Guarded(guard), Err(status)) = (pace, &answer) {
+                    guard.observe(status, &member);
+                }
+                answer
             }
         };
         answer.map_err(|status| judge(&status))
@@ -231,9 +242,10 @@ impl Caller {
 }
 
 /// Whether a member is there that belongs to a cluster; a dead, frozen or not-yet-joined one says no, or nothing.
-async fn is_there(channel: Line) -> Result<(), Status> {
+async fn is_there(channel: Line) -> Result<v1::ClusterStatus, Status> {
     let request = v1::MembersRequest { local: true };
-    ClusterClient::new(channel).status(request).await.map(drop)
+    let status = ClusterClient::new(channel).status(request).await?;
+    Ok(status.into_inner())
 }
 
 fn silent(cut: Duration, maybe_done: bool) -> Verdict {

@@ -10,10 +10,9 @@ use crate::{
     error::{Error, Verdict, judge},
     name::{Read, RequestId, StackName},
     pages::Pages,
-    submission::{More, Submission},
 };
 
-fn on(channel: Line) -> StacksClient<Line> {
+pub(crate) fn on(channel: Line) -> StacksClient<Line> {
     StacksClient::new(channel).max_decoding_message_size(ANSWER_LIMIT)
 }
 
@@ -22,7 +21,7 @@ fn on(channel: Line) -> StacksClient<Line> {
 pub struct Preview {
     /// The counts, and the id of the plan.
     pub summary: v1::PreviewSummary,
-    items: Streaming<v1::PreviewItem>,
+    pub(crate) items: Streaming<v1::PreviewItem>,
 }
 
 impl Preview {
@@ -56,74 +55,6 @@ pub(crate) fn broken(status: &tonic::Status) -> Error {
 }
 
 impl Client {
-    /// Submits a change; returns when it is committed. Not cut by the deadline of calls.
-    ///
-    /// # Errors
-    /// As [`Error`] says; an invalid template with every problem.
-    pub async fn submit(&self, submission: &Submission) -> Result<v1::SubmitReply, Error> {
-        self.submit_with(submission, &More::default()).await
-    }
-
-    /// The same with what is said more rarely. It can't be a part of [`Submission`]: programs build that with all its fields.
-    ///
-    /// # Errors
-    /// As those of [`Client::submit`]; and if a resource has another object already.
-    pub async fn submit_with(
-        &self,
-        submission: &Submission,
-        more: &More,
-    ) -> Result<v1::SubmitReply, Error> {
-        let effect = Effect::Of(&submission.request_id);
-        let ask =
-            |channel| async move { on(channel).submit(submission.chunks(more, &self.by)).await };
-        let answer = self.caller.call(Pace::Patient, effect, ask).await?;
-        Ok(answer.into_inner())
-    }
-
-    /// What a submission would do. Changes nothing.
-    ///
-    /// # Errors
-    /// As those of [`Client::submit`], except that the outcome is never unknown.
-    pub async fn preview(&self, submission: &Submission) -> Result<Preview, Error> {
-        self.preview_with(submission, &More::default()).await
-    }
-
-    /// The same with what is said more rarely.
-    ///
-    /// # Errors
-    /// As those of [`Client::preview`].
-    pub async fn preview_with(
-        &self,
-        submission: &Submission,
-        more: &More,
-    ) -> Result<Preview, Error> {
-        self.read_patiently(|channel| async move {
-            let mut items = on(channel)
-                .preview(submission.chunks(more, &self.by))
-                .await?
-                .into_inner();
-            match items.message().await?.and_then(|first| first.item) {
-                Some(v1::preview_item::Item::Summary(summary)) => Ok(Preview { summary, items }),
-                _ => Err(tonic::Status::internal("a preview without a summary")),
-            }
-        })
-        .await
-    }
-
-    /// Compiles a submission against the cluster's providers, and returns all problems.
-    ///
-    /// # Errors
-    /// When no member could be asked, or a limit is passed. Problems are no error.
-    pub async fn validate(&self, submission: &Submission) -> Result<Vec<v1::Problem>, Error> {
-        let ask = |channel| async move {
-            on(channel)
-                .validate(submission.chunks(&More::default(), &self.by))
-                .await
-        };
-        let answer = self.read_patiently(ask).await?;
-        Ok(answer.into_inner().problems)
-    }
-
     /// Deletes a stack; returns when that is committed.
     ///
     /// # Errors

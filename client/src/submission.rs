@@ -98,7 +98,7 @@ impl Submission {
         Self::new(v1::Verb::Patch, stack, Text::new(path, patch))
     }
 
-    fn header(&self, more: &More, by: &str) -> v1::SubmitHeader {
+    pub(crate) fn header(&self, more: &More, by: &str) -> v1::SubmitHeader {
         let parameter = |(name, value): &(String, String)| v1::Parameter {
             name: name.clone(),
             value: value.clone(),

@@ -618,6 +618,52 @@ class Flows(unittest.TestCase):
         flow.wait(PATIENCE)
 
 
+class LostMember(unittest.TestCase):
+    """A fake member whose connection seems to break during the first submission."""
+
+    def submit(self, inquiry_error: str | None) -> tuple[object, list[str]]:
+        from concurrent.futures import ThreadPoolExecutor
+
+        import grpc
+
+        from anneal._cluster import Cluster
+        from anneal._wire import api
+
+        received: list[str] = []
+
+        def submit(request: bytes, context: grpc.ServicerContext) -> bytes:
+            received.append(api.SubmitChunk.FromString(request).whole.texts[0].name)
+            if len(received) == 1:
+                context.abort(grpc.StatusCode.UNAVAILABLE, "Socket closed")
+            if received[-1] == "inquiry" and inquiry_error:
+                context.set_trailing_metadata([("grpc-status-details-bin", api.ErrorDetail(reason=inquiry_error).SerializeToString())])
+                context.abort(grpc.StatusCode.ABORTED, inquiry_error)
+            return api.SubmitReply(revision=1).SerializeToString()
+
+        server = grpc.server(ThreadPoolExecutor(2))
+        for service, method, handler in [("Stacks", "Submit", submit), ("Cluster", "Status", lambda request, context: b"")]:
+            handlers = {method: grpc.unary_unary_rpc_method_handler(handler)}
+            server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler(f"anneal.v1.{service}", handlers)])
+        cluster = Cluster([f"127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}"])
+        server.start()
+        self.addCleanup(server.stop, None)
+        try:
+            return cluster.submit([api.SubmitChunk(whole=api.SubmitWhole(texts=[api.TextPart(name="flow")]))]).revision, received
+        except anneal.ClusterError as error:
+            return str(error), received
+
+    def test_uncommitted_submission_is_not_sent_again(self) -> None:
+        result, received = self.submit("base_moved")
+        assert "was not sent to another" in str(result)
+        assert received == ["flow", "inquiry"]
+
+    def test_committed_submission_succeeds(self) -> None:
+        assert self.submit(None) == (1, ["flow", "inquiry"])
+
+    def test_submission_that_had_compiled_is_sent_again(self) -> None:
+        assert self.submit("stage_incomplete") == (1, ["flow", "inquiry", "flow"])
+
+
 def tearDownModule() -> None:
     """Leave nothing behind, once the member of this program has ended."""
     import atexit

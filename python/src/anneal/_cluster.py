@@ -18,7 +18,7 @@ from typing import IO, TYPE_CHECKING, Any, TypeVar
 import grpc
 
 from ._errors import ClusterError
-from ._wire import answer_of
+from ._wire import answer_of, api
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -26,7 +26,15 @@ if TYPE_CHECKING:
 _PATIENCE = 30.0
 _BETWEEN = 0.2
 _SMALL_MESSAGES = [("grpc.max_receive_message_length", 64 << 20), ("grpc.keepalive_time_ms", 10_000)]
+_SUBMIT = "/anneal.v1.Stacks/Submit"
+_STATUS = "/anneal.v1.Cluster/Status"
+# The base revision that turns a submission into an inquiry about its request id.
+_INQUIRY_BASE = 2**64 - 1
 T = TypeVar("T")
+
+
+class _MemberLostError(ClusterError):
+    """A member was lost while it compiled a submission, which may have crashed it."""
 
 
 class Cluster:
@@ -58,12 +66,26 @@ class Cluster:
 
     def send(self, method: str, chunks: Sequence[Any]) -> Any:
         """Call a method that takes its request in pieces."""
-        return self._try_each(lambda channel: _method(channel, "stream_unary", method)(iter(chunks), timeout=60, metadata=self._metadata))
+        return self._try_each(lambda channel: self._stream(channel, method, chunks))
+
+    def submit(self, chunks: Sequence[Any]) -> Any:
+        """Submit a change. If the member that compiles it dies, ask the next leader what became of it instead of sending it again."""
+        try:
+            return self._try_once(lambda channel: self._stream(channel, _SUBMIT, chunks), is_forwarded=True)
+        except _MemberLostError as lost:
+            try:
+                return self.send(_SUBMIT, [_inquiry(chunks[0])])
+            except ClusterError as rejection:
+                if _reason(rejection.__cause__) != "stage_incomplete":
+                    raise lost from None
+        # Parts of the change are in the log, so the lost leader had finished compiling it.
+        return self._try_once(lambda channel: self._stream(channel, _SUBMIT, chunks), is_forwarded=True)
 
     def send_for_all(self, method: str, chunks: Sequence[Any]) -> list[Any]:
-        """Call a method that takes its request in pieces, and answers in pieces too."""
-        return self._try_each(
-            lambda channel: list(_method(channel, "stream_stream", method)(iter(chunks), timeout=60, metadata=self._metadata))
+        """Send a submission to a method that answers in pieces."""
+        return self._try_once(
+            lambda channel: list(_method(channel, "stream_stream", method)(iter(chunks), timeout=60, metadata=self._metadata)),
+            is_forwarded=False,
         )
 
     def watch(self, method: str, request: Any, seconds: float) -> Iterator[Any]:
@@ -95,6 +117,33 @@ class Cluster:
                 )
             return self._channels[address]
 
+    def _stream(self, channel: grpc.Channel, method: str, chunks: Sequence[Any]) -> Any:
+        # gRPC starts a thread for each request stream; a single message needs none.
+        if len(chunks) == 1:
+            return _method(channel, "unary_unary", method)(chunks[0], timeout=10, metadata=self._metadata)
+        return _method(channel, "stream_unary", method)(iter(chunks), timeout=60, metadata=self._metadata)
+
+    def _try_once(self, send: Callable[[grpc.Channel], T], *, is_forwarded: bool) -> T:
+        """Send a submission like `_try_each`, but not again after a member was lost while it compiled the submission."""
+
+        def attempt(channel: grpc.Channel) -> T:
+            # A member that is down already fails here, so that a later error means that it has just been lost.
+            member = _method(channel, "unary_unary", _STATUS)(api.MembersRequest(local=True), timeout=10, metadata=self._metadata)
+            compiles = not is_forwarded or member.leader in (0, member.answered_by)
+            try:
+                return send(channel)
+            except grpc.RpcError as error:
+                is_broken = error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.UNKNOWN) and not _reason(error)
+                if (is_broken and compiles) or "anneal-leader-lost" in _trailers(error):
+                    raise _MemberLostError(
+                        f"a member was lost while it compiled this submission ({error.details()}). The submission may have crashed the "
+                        "member, so it was not sent to another one. Check that member's log, and submit again if the failure had "
+                        "another cause"
+                    ) from error
+                raise
+
+        return self._try_each(attempt)
+
     def _try_each(self, ask: Callable[[grpc.Channel], T], patience: float = _PATIENCE) -> T:
         until = time.monotonic() + patience
         while True:
@@ -106,6 +155,25 @@ class Cluster:
                     raise ClusterError(f"{self._asked()}{error.details() or error.code().name}" if passes else error.details()) from error
                 self.go_elsewhere()
                 time.sleep(_BETWEEN)
+
+
+def _trailers(error: BaseException | None) -> dict[str, Any]:
+    trailers: Any = error.trailing_metadata() if isinstance(error, grpc.RpcError) else None
+    return dict(trailers or ())
+
+
+def _reason(error: BaseException | None) -> str:
+    """Return the reason code of a member's error, or the empty string for an error of the transport."""
+    return str(api.ErrorDetail.FromString(_trailers(error).get("grpc-status-details-bin", b"")).reason)
+
+
+def _inquiry(first: Any) -> Any:
+    """Build a request that returns the stored response to the submission that begins with this chunk, and is rejected if there is none."""
+    asked = first.whole.header if first.HasField("whole") else first.header
+    header = api.SubmitHeader(
+        request_id=asked.request_id, namespace=asked.namespace, name=asked.name, verb=asked.verb, by=asked.by, base_revision=_INQUIRY_BASE
+    )
+    return api.SubmitChunk(whole=api.SubmitWhole(header=header, texts=[api.TextPart(kind="KIND_TEMPLATE", name="inquiry")]))
 
 
 @functools.cache

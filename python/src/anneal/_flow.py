@@ -34,7 +34,6 @@ _CREATE, _UP = 1, 3
 _WATCH = 10.0
 _SILENCE = 60.0
 _OURS = "a flow of "
-_SUBMIT = "/anneal.v1.Stacks/Submit"
 _TEMPLATE = 1
 _PART = 1 << 20
 _PRESENT: contextvars.ContextVar[Flow | None] = contextvars.ContextVar("anneal_flow", default=None)
@@ -224,8 +223,8 @@ class Flow:
             self._note_used()
         if len(texts) == 1:
             whole = api.SubmitWhole(header=header, texts=texts)
-            return self.cluster.ask(_SUBMIT, api.SubmitChunk(whole=whole))
-        return self.cluster.send(_SUBMIT, _in_pieces(header, texts))
+            return self.cluster.submit([api.SubmitChunk(whole=whole)])
+        return self.cluster.submit(_in_pieces(header, texts))
 
     def _note_used(self) -> None:
         """Tell whoever does the steps here which parts of their results others take."""

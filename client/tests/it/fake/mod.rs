@@ -38,6 +38,8 @@ pub(crate) struct Script {
     pub(crate) show: Option<Status>,
     /// To a `pause`, the first first; then a reply.
     pub(crate) pause: Vec<Status>,
+    /// Errors for the next submissions, in order; later ones succeed.
+    pub(crate) submit: std::collections::VecDeque<Status>,
     /// To each watch in turn.
     pub(crate) watches: Vec<Vec<Say>>,
     pub(crate) seen_pauses: Vec<v1::StackVerbRequest>,
@@ -260,6 +262,9 @@ impl stacks_server::Stacks for Fake {
                 let mut script = self.0.lock().unwrap();
                 script.seen_texts.push((part.name, part.data.len()));
             }
+        }
+        if let Some(status) = self.0.lock().unwrap().submit.pop_front() {
+            return Err(status);
         }
         let held = self.0.lock().unwrap().loses_submission.take();
         if let Some(held) = held {

@@ -1,0 +1,147 @@
+//! Keeps a submission that may have crashed one member away from the others.
+//!
+//! A member that dies while it compiles a submission cannot say why. The submission is sent again
+//! only if it cannot have been the cause:
+//!
+//! * the member had not received all of it, or was only forwarding it;
+//! * the member reported the failure itself, for example when it lost its leadership or shut down;
+//! * the member fell silent without closing the connection, as after a power failure or in a
+//!   network partition (once only, because a member that runs out of memory may stall, too);
+//! * the next leader has parts of the change in its log, so compilation had finished.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, AtomicU32, Ordering},
+};
+
+use anneal_proto::v1::{self, submit_chunk::Chunk, text_part::Kind};
+use futures_util::{Stream, StreamExt as _};
+use prost::Message as _;
+use tonic::{Code, Status};
+
+use crate::{
+    error::{Attempt, Error, Verdict, judge},
+    submission::{Text, chunks},
+};
+
+/// Metadata by which a forwarding member reports that its connection to the leader broke after the
+/// leader had received the whole request.
+const LEADER_LOST: &str = "anneal-leader-lost";
+/// The base revision that turns a submission into an inquiry about its request id.
+const INQUIRY_BASE: u64 = u64::MAX;
+/// Members that may fall silent with one submission before the client gives up.
+const MAX_SILENT_LOSSES: u32 = 2;
+
+/// Where a submission is compiled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CompiledBy {
+    /// The leader, to which other members forward it.
+    Leader,
+    /// The member that receives it.
+    Receiver,
+}
+
+/// Follows the attempts to send one submission.
+#[derive(Debug)]
+pub(crate) struct CrashGuard {
+    compiled_by: CompiledBy,
+    /// Whether the current attempt has sent its last chunk.
+    uploaded: Arc<AtomicBool>,
+    silent_losses: AtomicU32,
+    tripped: AtomicBool,
+}
+
+impl CrashGuard {
+    pub(crate) fn new(compiled_by: CompiledBy) -> Self {
+        Self {
+            compiled_by,
+            uploaded: Arc::default(),
+            silent_losses: 0.into(),
+            tripped: false.into(),
+        }
+    }
+
+    /// Wraps the chunks of an attempt, to notice when the last one is sent.
+    pub(crate) fn watch<S>(&self, chunks: S) -> impl Stream<Item = v1::SubmitChunk> + use<S>
+    where
+        S: Stream<Item = v1::SubmitChunk>,
+    {
+        let uploaded = Arc::clone(&self.uploaded);
+        chunks.inspect(move |chunk| {
+            if let Some(Chunk::End(_)) = chunk.chunk {
+                uploaded.store(true, Ordering::Relaxed);
+            }
+        })
+    }
+
+    /// Records whether a failed attempt must be the last one. `member` is the status that the
+    /// endpoint reported before the attempt.
+    pub(crate) fn observe(&self, status: &Status, member: &v1::ClusterStatus) {
+        let uploaded = self.uploaded.swap(false, Ordering::Relaxed);
+        let is_lost = matches!(
+            judge(status),
+            Verdict::TryElsewhere {
+                maybe_done: true,
+                ..
+            }
+        );
+        if !uploaded || !is_lost {
+            return;
+        }
+        let reason = v1::ErrorDetail::decode(status.details())
+            .unwrap_or_default()
+            .reason;
+        let has_leader_elsewhere = member.leader != 0 && member.leader != member.answered_by;
+        let has_crashed = match reason.as_str() {
+            "" if has_leader_elsewhere && self.compiled_by == CompiledBy::Leader => false,
+            // The transport reports a keep-alive timeout as `Unavailable`, and a closed connection
+            // with other codes.
+            "" => status.code() != Code::Unavailable,
+            "leader_unreachable" => status.metadata().contains_key(LEADER_LOST),
+            _ => return,
+        };
+        let trips = has_crashed
+            || self.silent_losses.fetch_add(1, Ordering::Relaxed) + 1 >= MAX_SILENT_LOSSES;
+        self.tripped.store(trips, Ordering::Relaxed);
+    }
+
+    /// Whether the last call ended because the submission may have crashed a member.
+    pub(crate) fn has_tripped(&self) -> bool {
+        self.tripped.load(Ordering::Relaxed)
+    }
+}
+
+/// Describes the attempt after which the submission is not sent again.
+pub(crate) fn last_attempt(endpoint: &str, why: &str) -> Attempt {
+    Attempt {
+        endpoint: endpoint.to_owned(),
+        why: format!(
+            "a member was lost while it compiled this submission ({why}). The submission may have \
+             crashed the member, so it was not sent to another one. Check that member's log, and \
+             submit again if the failure had another cause"
+        ),
+    }
+}
+
+/// Builds an inquiry about the submission with this header. A member replays the stored response if
+/// the request was committed, and rejects the inquiry otherwise.
+pub(crate) fn inquiry(
+    header: &v1::SubmitHeader,
+) -> impl Stream<Item = v1::SubmitChunk> + Send + 'static {
+    let header = v1::SubmitHeader {
+        request_id: header.request_id.clone(),
+        namespace: header.namespace.clone(),
+        name: header.name.clone(),
+        verb: header.verb,
+        by: header.by.clone(),
+        base_revision: Some(INQUIRY_BASE),
+        ..Default::default()
+    };
+    chunks(header, vec![(Kind::Template, Text::new("inquiry", ""))])
+}
+
+/// Whether the rejection of an inquiry proves that the lost leader had compiled the submission.
+pub(crate) fn had_compiled(rejection: &Error) -> bool {
+    let refusal = rejection.refusal();
+    refusal.is_some_and(|refusal| refusal.reason == "stage_incomplete")
+}

@@ -1,0 +1,104 @@
+//! The calls that send a template to be compiled: submit, preview and validate.
+
+use anneal_proto::v1;
+
+use crate::{
+    Client, Error, More, Preview, Submission,
+    call::{Effect, Pace},
+    crash::{self, CompiledBy, CrashGuard},
+    stacks::on,
+};
+
+impl Client {
+    /// Submits a change; returns when it is committed. Not cut by the deadline of calls.
+    ///
+    /// # Errors
+    /// As [`Error`] says; an invalid template with every problem.
+    pub async fn submit(&self, submission: &Submission) -> Result<v1::SubmitReply, Error> {
+        self.submit_with(submission, &More::default()).await
+    }
+
+    /// The same with what is said more rarely. It can't be a part of [`Submission`]: programs build that with all its fields.
+    ///
+    /// # Errors
+    /// As those of [`Client::submit`]; and if a resource has another object already.
+    pub async fn submit_with(
+        &self,
+        submission: &Submission,
+        more: &More,
+    ) -> Result<v1::SubmitReply, Error> {
+        let effect = Effect::Of(&submission.request_id);
+        let mut may_resend = true;
+        loop {
+            let guard = &CrashGuard::new(CompiledBy::Leader);
+            let ask = |channel| async move {
+                let chunks = guard.watch(submission.chunks(more, &self.by));
+                on(channel).submit(chunks).await
+            };
+            let lost = match self.caller.call(Pace::Guarded(guard), effect, ask).await {
+                Err(lost) if guard.has_tripped() => lost,
+                answer => return Ok(answer?.into_inner()),
+            };
+            let header = &submission.header(more, &self.by);
+            let ask = |channel| async move { on(channel).submit(crash::inquiry(header)).await };
+            match self.caller.call(Pace::Patient, effect, ask).await {
+                Ok(committed) => return Ok(committed.into_inner()),
+                // Once only: the parts stay in the log, and say nothing about the next attempt.
+                Err(rejection) if may_resend && crash::had_compiled(&rejection) => {
+                    may_resend = false
+                }
+                Err(_) => return Err(lost),
+            }
+        }
+    }
+
+    /// What a submission would do. Changes nothing.
+    ///
+    /// # Errors
+    /// As those of [`Client::submit`], except that the outcome is never unknown.
+    pub async fn preview(&self, submission: &Submission) -> Result<Preview, Error> {
+        self.preview_with(submission, &More::default()).await
+    }
+
+    /// The same with what is said more rarely.
+    ///
+    /// # Errors
+    /// As those of [`Client::preview`].
+    pub async fn preview_with(
+        &self,
+        submission: &Submission,
+        more: &More,
+    ) -> Result<Preview, Error> {
+        let guard = &CrashGuard::new(CompiledBy::Receiver);
+        let ask = |channel| async move {
+            let mut items = on(channel)
+                .preview(guard.watch(submission.chunks(more, &self.by)))
+                .await?
+                .into_inner();
+            match items.message().await?.and_then(|first| first.item) {
+                Some(v1::preview_item::Item::Summary(summary)) => Ok(Preview { summary, items }),
+                _ => Err(tonic::Status::internal("a preview without a summary")),
+            }
+        };
+        self.caller
+            .call(Pace::Guarded(guard), Effect::None, ask)
+            .await
+    }
+
+    /// Compiles a submission against the cluster's providers, and returns all problems.
+    ///
+    /// # Errors
+    /// When no member could be asked, or a limit is passed. Problems are no error.
+    pub async fn validate(&self, submission: &Submission) -> Result<Vec<v1::Problem>, Error> {
+        let guard = &CrashGuard::new(CompiledBy::Receiver);
+        let ask = |channel| async move {
+            let chunks = guard.watch(submission.chunks(&More::default(), &self.by));
+            on(channel).validate(chunks).await
+        };
+        let answer = self
+            .caller
+            .call(Pace::Guarded(guard), Effect::None, ask)
+            .await?;
+        Ok(answer.into_inner().problems)
+    }
+}

@@ -1,0 +1,58 @@
+//! What the next member receives after one was lost with a submission.
+
+use anneal_client::{Client, Error, StackName, Submission, v1};
+use prost::Message as _;
+use tonic::{Code, Status};
+
+use crate::fake::{Member, Script};
+
+fn rejection(reason: &str) -> Status {
+    let detail = v1::ErrorDetail {
+        reason: reason.to_owned(),
+        ..Default::default()
+    };
+    Status::with_details(Code::Aborted, reason, detail.encode_to_vec().into())
+}
+
+/// Submits to a member whose connection breaks. Returns the result, and the names of the documents
+/// that the next member received; that member responds with `errors` first.
+async fn after_crash(errors: Vec<Status>) -> (Result<v1::SubmitReply, Error>, Vec<String>) {
+    let member = |errors: Vec<Status>| {
+        Member::start(Script {
+            submit: errors.into(),
+            ..Default::default()
+        })
+    };
+    let crashing = member(vec![Status::unknown("transport error"); 2]).await;
+    let next = member(errors).await;
+    let client = Client::connect(&format!("{},{}", crashing.address, next.address)).unwrap();
+    let submission = Submission::up(StackName::new("web"), "web.yaml", "resources: {}");
+    let result = client.submit(&submission).await;
+    let script = next.script.lock().unwrap();
+    let names = script.seen_texts.iter().map(|(name, _)| name.clone());
+    (result, names.collect())
+}
+
+#[tokio::test]
+async fn uncommitted_submission_is_not_sent_to_the_next_member() {
+    let (result, received) = after_crash(vec![rejection("base_moved")]).await;
+    assert!(
+        matches!(result, Err(Error::OutcomeUnknown { .. })),
+        "{result:?}"
+    );
+    assert_eq!(received, ["inquiry"]);
+}
+
+#[tokio::test]
+async fn committed_submission_succeeds_without_being_sent_again() {
+    let (result, received) = after_crash(Vec::new()).await;
+    assert_eq!(result.unwrap().revision, 1);
+    assert_eq!(received, ["inquiry"]);
+}
+
+#[tokio::test]
+async fn submission_that_had_compiled_is_sent_again() {
+    let (result, received) = after_crash(vec![rejection("stage_incomplete")]).await;
+    assert_eq!(result.unwrap().revision, 1);
+    assert_eq!(received, ["inquiry", "web.yaml"]);
+}
