@@ -3,6 +3,8 @@
 //!
 //! Paths are relative to the document that names them. Knows nothing of what the texts mean.
 
+mod files;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::File;
@@ -11,12 +13,11 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
 use anneal_client::{StackName, Submission, Text, v1};
-use anneal_template::{
-    FileReference, Limits, Problem, Severity, SourceText, files_used, folder_of, path_from,
-};
+use anneal_template::{Limits, Problem, Severity, SourceText};
 use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 
+use self::files::Files;
 use crate::command::change::Inputs;
 use crate::exit::{Failure, Outcome, REFUSED};
 use crate::output;
@@ -74,15 +75,11 @@ impl Gathered {
             .map(|problem| *problem)
             .collect();
         let is_no_text = !problems.is_empty();
-        let mut files = Files {
-            limits: &limits,
-            read: BTreeMap::new(),
-            problems: Vec::new(),
-        };
+        let mut files = Files::new(&limits);
         let bases = inputs.environments.iter().map(|path| base_of(path));
         let bases = std::iter::once(base.to_owned()).chain(bases);
         for (text, base) in std::iter::once(&document).chain(&environments).zip(bases) {
-            files.read_all(text, &base, "");
+            files.read_all(text, &base);
         }
         let (files, found) = files.end();
         if !is_no_text {
@@ -207,67 +204,6 @@ pub(crate) fn as_utf8(data: Bytes) -> Bytes {
     match text {
         Ok(text) => text.trim_start_matches('\u{feff}').to_owned().into(),
         Err(_) => data,
-    }
-}
-
-/// The files that texts include, and what templates among them include themselves.
-struct Files<'l> {
-    limits: &'l Limits,
-    /// By the name under which the cluster looks for them. One that is missing is empty.
-    read: BTreeMap<String, Bytes>,
-    problems: Vec<v1::Problem>,
-}
-
-impl Files<'_> {
-    /// Reads what a text includes. `base`: the directory that its paths are relative to; `folder`: what that is called among the files.
-    fn read_all(&mut self, text: &Text, base: &Path, folder: &str) {
-        let used = text_of(text).map_err(|problem| vec![*problem]);
-        let used = used.and_then(|text| {
-            files_used(text, self.limits).map_err(|problems| problems_of(problems.list))
-        });
-        match used {
-            Ok(used) => used
-                .iter()
-                .for_each(|file| self.read_one(&text.name, file, base, folder)),
-            Err(problems) => self.problems.extend(problems),
-        }
-    }
-
-    fn read_one(&mut self, text: &str, file: &FileReference, base: &Path, folder: &str) {
-        let name = path_from(folder, &file.path);
-        if self.read.contains_key(&name) {
-            return;
-        }
-        let path = base.join(path_of(&file.path));
-        let limit = self.limits.scalar_bytes;
-        let content = File::open(&path).and_then(|open| read_bounded(open, limit));
-        let message = match content {
-            Ok(Some(content)) => {
-                self.read.insert(name.clone(), content.clone());
-                if file.is_template {
-                    let text = Text::new(path.display().to_string(), content);
-                    self.read_all(&text, &base_of(&path), folder_of(&name));
-                }
-                return;
-            }
-            // Whether it is meant as a template is for the compiler to say.
-            Err(_) if file.is_template => return,
-            Ok(None) => format!("the file {} is larger than {limit} bytes", path.display()),
-            Err(_) if is_remote(&file.path) => format!(
-                "{} is not fetched: download it, and name the file here",
-                file.path
-            ),
-            Err(error) => format!("cannot read the file {}: {error}", path.display()),
-        };
-        let problem = problem_at(text, file.line, file.column, message);
-        self.problems.push(problem);
-        self.read.insert(name, Bytes::new());
-    }
-
-    fn end(self) -> (Vec<Text>, Vec<v1::Problem>) {
-        let files = self.read.into_iter();
-        let files = files.map(|(name, content)| Text::new(name, content));
-        (files.collect(), self.problems)
     }
 }
 

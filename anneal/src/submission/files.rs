@@ -1,0 +1,158 @@
+//! Reads the files that a template includes, directly or through other templates.
+//!
+//! Each name is read once, so an ordinary include cycle ends by itself, and the compiler decides
+//! whether a condition ends it too. Symbolic links can give one file endless names; the limits here
+//! stop those cycles.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fs::File;
+use std::path::{Path, PathBuf};
+
+use anneal_client::{Text, v1};
+use anneal_template::{FileReference, Limits, files_used, folder_of, path_from};
+use bytes::Bytes;
+
+use super::{base_of, is_remote, path_of, problem_at, problems_of, read_bounded, text_of};
+
+/// Files of one submission. Members accept no more.
+const MAX_FILES: usize = 10_000;
+/// Size of all files together, as a multiple of the largest template. Members accept no more.
+const TOTAL_SIZE_FACTOR: usize = 2;
+/// Templates inside each other whose includes are followed. The compiler expands no more.
+const MAX_DEPTH: usize = 32;
+
+/// The files that have been read so far.
+pub(super) struct Files<'l> {
+    limits: &'l Limits,
+    /// Contents by the name under which the compiler looks them up. A missing file is empty.
+    read: BTreeMap<String, Bytes>,
+    bytes: usize,
+    /// Whether a limit was exceeded, after which nothing more is read.
+    is_full: bool,
+    problems: Vec<v1::Problem>,
+}
+
+/// A document whose includes have not been read yet.
+struct Pending {
+    text: Text,
+    /// The directory that its paths are relative to.
+    base: PathBuf,
+    /// The name of that directory among the files.
+    folder: String,
+    /// The real paths of the templates through which it is included, ending with its own.
+    chain: Vec<PathBuf>,
+}
+
+impl<'l> Files<'l> {
+    pub(super) fn new(limits: &'l Limits) -> Self {
+        Self {
+            limits,
+            read: BTreeMap::new(),
+            bytes: 0,
+            is_full: false,
+            problems: Vec::new(),
+        }
+    }
+
+    /// Reads everything that `text` includes. Its paths are relative to `base`.
+    pub(super) fn read_all(&mut self, text: &Text, base: &Path) {
+        // Breadth-first, so that each file is found at its smallest depth.
+        let mut queue = VecDeque::from([Pending {
+            text: text.clone(),
+            base: base.to_owned(),
+            folder: String::new(),
+            chain: Vec::new(),
+        }]);
+        while let Some(document) = queue.pop_front().filter(|_| !self.is_full) {
+            let used = text_of(&document.text).map_err(|problem| vec![*problem]);
+            let used = used.and_then(|text| {
+                files_used(text, self.limits).map_err(|problems| problems_of(problems.list))
+            });
+            match used {
+                Ok(used) => queue.extend(
+                    used.iter()
+                        .filter_map(|file| self.read_one(&document, file)),
+                ),
+                Err(problems) => self.problems.extend(problems),
+            }
+        }
+    }
+
+    /// Reads one file, and returns it if it is a template whose includes must be read too.
+    fn read_one(&mut self, document: &Pending, file: &FileReference) -> Option<Pending> {
+        let name = path_from(&document.folder, &file.path);
+        if self.is_full || self.read.contains_key(&name) {
+            return None;
+        }
+        let path = document.base.join(path_of(&file.path));
+        let limit = self.limits.scalar_bytes;
+        let message = match File::open(&path).and_then(|open| read_bounded(open, limit)) {
+            Ok(Some(content)) => match self.make_room(content.len()) {
+                Ok(()) => {
+                    self.read.insert(name.clone(), content.clone());
+                    let is_followed = file.is_template && document.chain.len() < MAX_DEPTH;
+                    return is_followed.then(|| document.include(&name, &path, content));
+                }
+                Err(message) => match cycle(&document.chain) {
+                    Some(cycle) => format!("include cycle {cycle}: {message}"),
+                    None => message,
+                },
+            },
+            // The compiler decides whether the name is meant as a template.
+            Err(_) if file.is_template => return None,
+            Ok(None) => format!("the file {} is larger than {limit} bytes", path.display()),
+            Err(_) if is_remote(&file.path) => format!(
+                "{} is not fetched: download it, and name the file here",
+                file.path
+            ),
+            Err(error) => format!("cannot read the file {}: {error}", path.display()),
+        };
+        let problem = problem_at(&document.text.name, file.line, file.column, message);
+        self.problems.push(problem);
+        self.read.insert(name, Bytes::new());
+        None
+    }
+
+    fn make_room(&mut self, bytes: usize) -> Result<(), String> {
+        let max_bytes = self.limits.text_bytes.saturating_mul(TOTAL_SIZE_FACTOR);
+        self.bytes += bytes;
+        self.is_full = self.read.len() >= MAX_FILES || self.bytes > max_bytes;
+        match self.is_full {
+            true => Err(format!(
+                "the template includes more than {MAX_FILES} files or {max_bytes} bytes; include fewer"
+            )),
+            false => Ok(()),
+        }
+    }
+
+    /// Returns the files, and the problems of those that could not be read.
+    pub(super) fn end(self) -> (Vec<Text>, Vec<v1::Problem>) {
+        let files = self.read.into_iter();
+        let files = files.map(|(name, content)| Text::new(name, content));
+        (files.collect(), self.problems)
+    }
+}
+
+impl Pending {
+    fn include(&self, name: &str, path: &Path, content: Bytes) -> Self {
+        let mut chain = self.chain.clone();
+        chain.push(path.canonicalize().unwrap_or_else(|_| path.to_owned()));
+        Self {
+            text: Text::new(path.display().to_string(), content),
+            base: base_of(path),
+            folder: folder_of(name).to_owned(),
+            chain,
+        }
+    }
+}
+
+/// Describes the first cycle in a chain of includes.
+fn cycle(chain: &[PathBuf]) -> Option<String> {
+    let mut files = chain.iter().enumerate();
+    let cycle = files.find_map(|(end, path)| {
+        let start = chain[..end].iter().position(|earlier| earlier == path)?;
+        Some(&chain[start..=end])
+    })?;
+    let names: Vec<_> = cycle.iter().map(|path| path.to_string_lossy()).collect();
+    Some(names.join(" → "))
+}
