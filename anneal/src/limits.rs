@@ -55,6 +55,16 @@ pub(crate) struct TemplateLimits {
         help_heading = BOUNDS
     )]
     max_nesting: Option<usize>,
+
+    /// Evaluation steps of one submission, plus 2000 for each resource [default: 100000000]
+    #[arg(
+        long,
+        value_name = "N",
+        env = "ANNEAL_MAX_TEMPLATE_STEPS",
+        hide_env_values = true,
+        help_heading = BOUNDS
+    )]
+    max_template_steps: Option<u64>,
 }
 
 /// What a member may take of its machine.
@@ -82,6 +92,7 @@ impl TemplateLimits {
             text_bytes: self.max_template_bytes.unwrap_or(usual.text_bytes),
             scalar_bytes: self.max_scalar_bytes.unwrap_or(usual.scalar_bytes),
             nesting: self.max_nesting.unwrap_or(usual.nesting),
+            steps: self.max_template_steps.unwrap_or(usual.steps),
             ..usual
         }
     }

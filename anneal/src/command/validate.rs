@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anneal_client::v1;
-use anneal_node::submit::{Claim, Compiler, Received, Refused, Text};
+use anneal_node::machine::Machine;
+use anneal_node::submit::{Compiler, Pool, Received, Refused, Text};
 use anneal_template::Limits;
 use clap::Args;
 use tokio::runtime::Handle;
@@ -177,7 +178,7 @@ fn received(gathered: &Gathered, stack: &str, namespace: &str) -> Received {
             .iter()
             .map(|file| (file.name.clone(), file.data.as_ref().into()))
             .collect(),
-        memory: Claim::unbounded(),
+        memory: Pool::of(Machine::here(None)).claim(),
         is_export: false,
         left: Default::default(),
     }
