@@ -1,6 +1,6 @@
 //! One request, read; and answers in JSON.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use anneal_proto::v1;
 use axum::{
@@ -12,16 +12,20 @@ use axum::{
 use bytes::Bytes;
 use http_body::Body as _;
 use serde_json::{Map, Value, json};
-use tokio::{sync::OwnedSemaphorePermit, time::timeout};
+use tokio::time::timeout;
 
-use crate::{Heat, Secure, failure::Failure, member::Member, uid::Uids};
+use crate::{
+    Heat, Secure,
+    body::{MAX_VALUES, Slot, has_too_many_values},
+    failure::Failure,
+    member::Member,
+    uid::Uids,
+};
 
 /// The largest body that is taken: as much as the templates of a member may have by default, with room for its files.
 const BODY_LIMIT: usize = 64 << 20;
 /// As much is taken of anybody, before it is known who it is: a signal may have so many bytes, and most bodies have far less.
 const SMALL: usize = (1 << 20) + 1024;
-/// Larger bodies that are held at a time.
-pub(crate) const LARGE_AT_ONCE: usize = 4;
 /// A body has to be here within this: whoever sends it more slowly keeps room from others.
 const BODY_WITHIN: Duration = Duration::from_secs(120);
 
@@ -48,7 +52,7 @@ pub(crate) struct Call {
     shown: String,
     body: Bytes,
     /// Held for a large body.
-    _room: Option<OwnedSemaphorePermit>,
+    _room: Option<Slot>,
 }
 
 impl FromRequest<Heat> for Call {
@@ -65,10 +69,10 @@ impl FromRequest<Heat> for Call {
         let call = Self::new(heat, &parts, project);
         let bytes = body.size_hint().upper();
         let is_large = bytes.is_none_or(|bytes| bytes > SMALL as u64);
-        let room = match is_large && call.authenticate().await.is_ok() {
-            true => Arc::clone(&heat.large_bodies).acquire_owned().await.ok(),
-            false => None,
-        };
+        let mut room = None;
+        if is_large && let Ok(caller) = call.authenticate().await {
+            room = heat.large_bodies.slot(&caller, &call.project).await;
+        }
         let limit = if room.is_some() { BODY_LIMIT } else { SMALL };
         let body = timeout(BODY_WITHIN, to_bytes(body, limit)).await;
         let body = body.map_err(|_| Failure::bad_request("the body did not come in time"))?;
@@ -226,6 +230,15 @@ impl Call {
     pub(crate) fn body(&self) -> Result<Object, Failure> {
         if self.body.trim_ascii().is_empty() {
             return Ok(Object::new());
+        }
+        if has_too_many_values(&self.body) {
+            let text =
+                format!("Request limit exceeded: JSON body has more than {MAX_VALUES} values.");
+            return Err(Failure::new(
+                StatusCode::BAD_REQUEST,
+                "RequestLimitExceeded",
+                text,
+            ));
         }
         match serde_json::from_slice(&self.body) {
             Ok(Value::Object(body)) => Ok(body),

@@ -13,6 +13,7 @@
 //! | `validate`, `types`, `language` | templates, and what may stand in them |
 
 mod address;
+mod body;
 mod call;
 mod event;
 mod failure;
@@ -39,11 +40,10 @@ use axum::{
 };
 use bytes::Bytes;
 use http_body::Body as HttpBody;
-use tokio::sync::Semaphore;
 use tonic::{Status, body::Body};
 use tower::Service;
 
-use crate::{failure::Failure, member::Services, uid::Uids};
+use crate::{body::LargeBodies, failure::Failure, member::Services, uid::Uids};
 
 pub use nested::Nested;
 pub use software::deployments_on;
@@ -58,7 +58,7 @@ pub(crate) struct Heat {
     services: Services,
     uids: Uids,
     /// Room for large bodies.
-    large_bodies: Arc<Semaphore>,
+    large_bodies: Arc<LargeBodies>,
 }
 
 /// The API. `services` answers `anneal.v1` for whoever the extensions and headers of a request say; `cluster_id` makes the ids of
@@ -76,7 +76,7 @@ where
     let heat = Heat {
         services: Services::new(services),
         uids: Uids::of(cluster_id),
-        large_bodies: Arc::new(Semaphore::new(call::LARGE_AT_ONCE)),
+        large_bodies: Arc::new(LargeBodies::new()),
     };
     let router = all_routes().fold(Router::new(), |router, (path, methods)| {
         router.route(&path, methods)

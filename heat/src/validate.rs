@@ -4,9 +4,10 @@ mod nested;
 
 use anneal_client::{RequestId, Text, chunks};
 use anneal_proto::v1::{self, text_part::Kind};
-use anneal_template::{Limits, document, today};
+use anneal_template::{Budget, Limits, document, today};
 use axum::http::StatusCode;
 use serde_json::{Value, json};
+use tonic::Status;
 
 use crate::{
     call::{Answer, Call, Object, answer, truth},
@@ -18,6 +19,9 @@ use crate::{
 /// The stack that the template would be of: it need not be there.
 const NOBODY: &str = "validated";
 
+/// Memory for the parsed documents of one request, in bytes: enough for a body of the largest size.
+const WORKING_BYTES: usize = 512 << 20;
+
 /// `POST /validate`.
 pub(crate) async fn validate(call: Call) -> Answer {
     let mut body = call.body()?;
@@ -25,14 +29,13 @@ pub(crate) async fn validate(call: Call) -> Answer {
     let template = template.ok_or_else(|| Failure::bad_request("No template specified"))?;
     let files = files(&mut body)?;
     let environments = environments(&mut body, &files)?;
-    let read = read(&environments);
-    let given = given(&read);
-    let described = today(&template, &Limits::default())
-        .map_err(|why| Failure::new(StatusCode::BAD_REQUEST, "StackValidationFailed", why))?;
-    let nested = match call.flag("show_nested")? {
-        true => nested::Nested::new(&files, &read).of(&described, ""),
-        false => Object::new(),
-    };
+    let inputs = (template.clone(), environments.clone());
+    let (described, read) = parse(move || {
+        let described = today(&inputs.0, &Limits::default())?;
+        Ok((described, read(&inputs.1)))
+    })
+    .await?;
+    let nested = call.flag("show_nested")?.then(|| files.clone());
     let mut texts = vec![(Kind::Template, Text::new(TEMPLATE, template))];
     texts.extend(environments.into_iter().map(|it| (Kind::Environment, it)));
     texts.extend(files.into_iter().map(|it| (Kind::File, it)));
@@ -54,11 +57,45 @@ pub(crate) async fn validate(call: Call) -> Answer {
     if !grave.is_empty() && ignored.is_empty() {
         return Err(Failure::invalid(&grave, ""));
     }
-    let mut shown = shown(&described, &given);
-    if !nested.is_empty() {
-        shown["NestedParameters"] = nested.into();
+    parse(move || {
+        let mut shown = shown(&described, &given(&read));
+        if let Some(files) = nested {
+            let nested = nested::Nested::new(&files, &read).of(&described, "")?;
+            if !nested.is_empty() {
+                shown["NestedParameters"] = nested.into();
+            }
+        }
+        Ok(answer(StatusCode::OK, &shown))
+    })
+    .await
+}
+
+/// Runs a job that parses templates on a blocking thread, within a budget. Dropping the future
+/// cancels the job.
+async fn parse<T: Send + 'static>(
+    job: impl FnOnce() -> Result<T, String> + Send + 'static,
+) -> Result<T, Failure> {
+    struct CancelOnDrop(Budget);
+    impl Drop for CancelOnDrop {
+        fn drop(&mut self) {
+            self.0.cancel();
+        }
     }
-    Ok(answer(StatusCode::OK, &shown))
+    let budget = Budget::new(&Limits {
+        working_bytes: WORKING_BYTES,
+        ..Limits::default()
+    });
+    let _cancel = CancelOnDrop(budget.clone());
+    let parsed = tokio::task::spawn_blocking(move || {
+        let result = budget.run(job);
+        budget
+            .exhausted()
+            .map_or(result, |why| Err(why.to_string()))
+    });
+    let parsed = parsed
+        .await
+        .map_err(|error| Status::internal(error.to_string()))?;
+    parsed.map_err(|why| Failure::new(StatusCode::BAD_REQUEST, "StackValidationFailed", why))
 }
 
 /// Those environments that can be read. Whoever compiles the others says what is wrong.

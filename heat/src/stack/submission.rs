@@ -1,5 +1,7 @@
 //! What clients send to create or change a stack, as a submission.
 
+use std::collections::HashMap;
+
 use anneal_client::{RequestId, Text, chunks};
 use anneal_proto::v1::{self, text_part::Kind};
 use axum::http::StatusCode;
@@ -147,8 +149,9 @@ pub(crate) fn environments(body: &mut Object, files: &[Text]) -> Result<Vec<Text
         let environment = environment.map(|text| Text::new(ENVIRONMENT, text));
         return Ok(environment.into_iter().chain(parameters).collect());
     }
+    let by_name: HashMap<&String, &Text> = files.iter().map(|file| (&file.name, file)).collect();
     let find = |name: &String| {
-        let file = files.iter().find(|file| file.name == *name).cloned();
+        let file = by_name.get(name).copied().cloned();
         file.ok_or_else(|| {
             let text = format!("environment_files: {name} is not among the files");
             Failure::bad_request(text)

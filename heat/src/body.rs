@@ -1,0 +1,78 @@
+//! Limits on request bodies: how many large ones are held at a time, and how many values they have.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, PoisonError, Weak},
+};
+
+use anneal_proto::v1;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// Large bodies of one project that are held at a time.
+const LARGE_PER_PROJECT: usize = 2;
+/// Large bodies of all projects that are held at a time, up to 1 GiB.
+const LARGE_IN_TOTAL: usize = 16;
+/// JSON values in one body. A value takes about 100 bytes once it is parsed, and only two before.
+pub(crate) const MAX_VALUES: usize = 4_000_000;
+
+/// Slots for large bodies. Each project has its own, so that stalled uploads delay no other project.
+pub(crate) struct LargeBodies {
+    projects: Mutex<HashMap<String, Weak<Semaphore>>>,
+    total: Arc<Semaphore>,
+}
+
+/// Permission to hold one large body.
+pub(crate) struct Slot {
+    _project: OwnedSemaphorePermit,
+    _total: OwnedSemaphorePermit,
+}
+
+impl LargeBodies {
+    pub(crate) fn new() -> Self {
+        Self {
+            projects: Mutex::default(),
+            total: Arc::new(Semaphore::new(LARGE_IN_TOTAL)),
+        }
+    }
+
+    /// Waits for a slot of `project`. Callers without a role there share one set of slots, so that
+    /// they cannot occupy those of the project.
+    pub(crate) async fn slot(&self, caller: &v1::WhoAmIReply, project: &str) -> Option<Slot> {
+        let covers = |grant: &v1::Grant| grant.namespace.as_ref().is_none_or(|own| own == project);
+        let has_role = caller.grants.iter().any(covers);
+        let semaphore = self.semaphore(if has_role { project } else { "" });
+        Some(Slot {
+            _project: semaphore.acquire_owned().await.ok()?,
+            _total: Arc::clone(&self.total).acquire_owned().await.ok()?,
+        })
+    }
+
+    fn semaphore(&self, project: &str) -> Arc<Semaphore> {
+        let mut projects = self.projects.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(semaphore) = projects.get(project).and_then(Weak::upgrade) {
+            return semaphore;
+        }
+        projects.retain(|_, semaphore| semaphore.strong_count() > 0);
+        let semaphore = Arc::new(Semaphore::new(LARGE_PER_PROJECT));
+        projects.insert(project.to_owned(), Arc::downgrade(&semaphore));
+        semaphore
+    }
+}
+
+/// Whether a JSON document has more than [`MAX_VALUES`] values, without parsing it.
+pub(crate) fn has_too_many_values(json: &[u8]) -> bool {
+    if json.len() <= MAX_VALUES {
+        return false;
+    }
+    let (mut values, mut in_string, mut escaped) = (0, false, false);
+    for byte in json {
+        match byte {
+            _ if escaped => escaped = false,
+            b'\\' => escaped = true,
+            b'"' => in_string = !in_string,
+            b',' | b'[' | b'{' if !in_string => values += 1,
+            _ => {}
+        }
+    }
+    values > MAX_VALUES
+}
