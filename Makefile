@@ -9,6 +9,9 @@ N ?= 100000
 SIZES ?= 1000,10000,100000
 SEED ?= 1
 MINUTES ?= 10
+FUZZ ?= template yaql heat
+FUZZ_SECONDS ?= 120
+FUZZ_MIB ?= 1024
 STORM ?= 150
 SOAK ?= 30
 MEMBERS ?= 3
@@ -37,7 +40,7 @@ COST_release = A release build takes about 30 minutes on two slow cores.
 DEMO = $(if $(wildcard $(CARGO_TARGET_DIR)/release/anneal),release,demo)
 DEMO_FEATURES = $(if $(filter demo,$(DEMO)),--no-default-features)
 
-.PHONY: help setup build install test test-openstack verify fix demo demo-aws demo-openstack cluster bench bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants sim soak storm record-release deb tarball container package-test clean
+.PHONY: help setup build install test test-openstack verify fix demo demo-aws demo-openstack cluster bench bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball container package-test clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -193,6 +196,17 @@ mutants: setup ## break the code on purpose; each break must be noticed: ONLY=na
 	@$(CARGO) build --locked -p anneal-tests --bin mutants
 	@"$(CARGO_TARGET_DIR)/debug/mutants" $(if $(ONLY),--only "$(ONLY)") --directory "$(CARGO_TARGET_DIR)/mutants" \
 		--report "$(CARGO_TARGET_DIR)/mutants.json"
+
+# The crates have no unsafe code, so no sanitizer is needed, and stable Rust is enough.
+fuzz: ## fuzz the parsers under a memory cap: FUZZ="template yaql heat" FUZZ_SECONDS=120 FUZZ_MIB=1024
+	@$(CARGO) fuzz --version >/dev/null 2>&1 || { echo "This needs cargo-fuzz: cargo install --locked cargo-fuzz"; exit 1; }
+	@cp Cargo.lock fuzz/Cargo.lock
+	@set -e; for target in $(FUZZ); do \
+		mkdir -p "fuzz/corpus/$$target"; \
+		$(CARGO) fuzz run --sanitizer none --target-dir "$(CARGO_TARGET_DIR)/fuzz" $(FUZZ_FLAGS) \
+			$$([ "$$target" != heat ] || echo --features heat) "$$target" "fuzz/corpus/$$target" "fuzz/seeds/$$target" -- \
+			-max_total_time=$(FUZZ_SECONDS) -rss_limit_mb=$(FUZZ_MIB) -timeout=30; \
+	done
 
 sim: setup ## random histories of the state machine, and some under the dispatcher: SEEDS=100000
 	@ANNEAL_SIM_SEEDS=$(SEEDS) $(CARGO) test --release --locked -p anneal-statemachine --test it -- simulation:: --nocapture

@@ -1,0 +1,116 @@
+//! Harnesses for templates and yaql expressions. A panic, a hang or excessive memory is a bug.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use anneal_template::{
+    Files, Input, Known, Limits, Lookup, MapCatalog, SourceText, TypeSchema, compile, evaluate,
+    evaluate_output, evaluate_partial, files_used, render_template, today,
+};
+use serde_json::json;
+
+/// Separates the documents of a template input.
+const SEPARATOR: &str = "\n===\n";
+/// The names of those documents. All of them can be included.
+const NAMES: [&str; 4] = ["main.yaml", "environment.yaml", "a.yaml", "lib/b.yaml"];
+
+/// Returns limits at which an input that exhausts the budget still takes well under a second.
+fn limits() -> Limits {
+    Limits {
+        resources: 500,
+        scalar_bytes: 1 << 20,
+        alias_nodes: 10_000,
+        steps: 100_000,
+        working_bytes: 64 << 20,
+        ..Limits::default()
+    }
+}
+
+/// Reports the same values for every resource.
+struct Attributes;
+
+impl Lookup for Attributes {
+    fn stack_id(&self) -> Option<String> {
+        Some("1".to_owned())
+    }
+
+    fn reference_id(&self, resource: &str) -> Option<Known> {
+        Some(Known {
+            value: resource.into(),
+            sensitive: false,
+        })
+    }
+
+    fn attribute(&self, _: &str, attribute: &str) -> Option<Known> {
+        Some(Known {
+            value: json!({ "list": [1, "two", null], "name": attribute }),
+            sensitive: attribute.len() > 5,
+        })
+    }
+}
+
+/// Compiles and evaluates a template, its environment and two nested templates. Returns whether the
+/// template was valid.
+pub(crate) fn template(input: &[u8]) -> bool {
+    let input = String::from_utf8_lossy(input);
+    let documents = NAMES.into_iter().zip(input.splitn(NAMES.len(), SEPARATOR));
+    let documents: Vec<_> = documents
+        .map(|(name, text)| SourceText { name, text })
+        .collect();
+    let _ = files_used(documents[0], &limits());
+    let _ = today(documents[0].text, &limits());
+    compile_and_evaluate(&documents)
+}
+
+/// Evaluates a yaql expression over fixed data. Returns whether it had a result.
+pub(crate) fn yaql(input: &[u8]) -> bool {
+    let data = json!({ "list": [3, 1, 2.5, "x", null], "map": { "a": [1], "b": "text" } });
+    let call = json!({ "expression": String::from_utf8_lossy(input), "data": data });
+    let template = json!({
+        "heat_template_version": "2021-04-16",
+        "outputs": { "result": { "value": { "yaql": call } } },
+    });
+    compile_and_evaluate(&[SourceText {
+        name: NAMES[0],
+        text: &template.to_string(),
+    }])
+}
+
+fn compile_and_evaluate(documents: &[SourceText<'_>]) -> bool {
+    let file = |it: &SourceText<'_>| (it.name.to_owned(), Arc::from(it.text.as_bytes()));
+    let files: Files = documents.iter().map(file).collect();
+    let any = TypeSchema {
+        any_property: true,
+        any_attribute: true,
+        ..TypeSchema::default()
+    };
+    let compiled = compile(&Input {
+        stack_name: "fuzz",
+        namespace: "default",
+        template: documents[0],
+        environments: documents.get(1..2).unwrap_or_default(),
+        parameters: &BTreeMap::new(),
+        files: &files,
+        previous: None,
+        delegated: None,
+        catalog: &MapCatalog {
+            types: [("T".to_owned(), any)].into(),
+        },
+        limits: &limits(),
+    });
+    let Ok(compiled) = compiled else {
+        return false;
+    };
+    let resources = compiled.resources.iter();
+    let fragments = resources.clone().map(|it| (&*it.name, &*it.fragment.text));
+    let _ = render_template(&compiled.head.text, fragments);
+    anneal_template::Budget::new(&limits()).run(|| {
+        for definition in resources.filter_map(|resource| resource.definition.as_ref()) {
+            let _ = evaluate(&definition.body, &Attributes);
+            let _ = evaluate_partial(&definition.body, &Attributes);
+        }
+        for output in &compiled.outputs {
+            let _ = evaluate_output(&output.body, &Attributes);
+        }
+    });
+    true
+}
