@@ -15,6 +15,7 @@ mod fatal;
 mod heat;
 mod hosts;
 mod identity;
+mod isolation;
 mod keeps_matching;
 mod keystone;
 mod logs;
