@@ -6,11 +6,16 @@
 //! **Drift is what differs from what was seen when the object had just been made**, of what was declared: what a service adds or writes
 //! otherwise is no drift.
 
+mod adopt;
+pub(crate) mod compare;
+mod import;
+mod replace;
+
 use std::collections::BTreeSet;
 
 use anneal_provider::{
     ActionKind, Aim, Applied, Failure, FailureClass, Found, Made, Observed, OnChange, Prior,
-    PropertyDifference, PropertyPath, PropertySchema, Recorded, Values, Verdict,
+    PropertyDifference, PropertyPath, Recorded, Values, Verdict,
 };
 use serde_json::Value;
 
@@ -18,6 +23,10 @@ use crate::mark::Mark;
 use crate::object::{Call, Change, Kept, ResourceType, put};
 use crate::row::{Object, Takes, id, ids};
 use crate::status::{Stage, look};
+
+pub(crate) use adopt::Leftovers;
+pub(crate) use import::{link_id, names_only};
+pub(crate) use replace::Predecessor;
 
 /// Begins the names under which types note in an object what the service does not tell.
 const NOTED: &str = "anneal:";
@@ -162,20 +171,27 @@ impl Flow<'_> {
         properties: &Values,
         before: Option<&Kept>,
     ) -> Result<Made, Failure> {
+        let kept = self.record(object, properties, before);
+        self.made_with(object, kept).await
+    }
+
+    /// The state to persist for an object that matches these properties.
+    fn record(&self, object: &Value, properties: &Values, before: Option<&Kept>) -> Kept {
+        let own = self.kind.keeps(object, properties, before);
         let seen = properties
             .keys()
             // What can't be mended in place is not watched: a server that moves to another zone stays the same server.
             .filter(|name| self.in_place(name))
-            .filter_map(|name| Some((name.clone(), self.kind.seen(object, name)?)));
-        let kept = Kept {
+            .filter_map(|name| Some((name.clone(), self.kind.watched(object, name, &own)?)));
+        Kept {
             place: self.call.cloud.place.clone(),
             asked: self.asked(),
             whole: true,
             made_of: Recorded::of(properties),
             seen: seen.collect(),
-            own: self.kind.keeps(object, properties, before),
-        };
-        self.made_with(object, kept).await
+            own,
+            ..Kept::default()
+        }
     }
 
     async fn made_with(&self, object: &Value, kept: Kept) -> Result<Made, Failure> {
@@ -215,7 +231,10 @@ impl Flow<'_> {
             return Ok(Applied::Gone);
         };
         let own = kept.as_ref().map(|kept| kept.own.clone());
-        let known = kept.filter(|kept| kept.whole);
+        let known = kept.filter(|kept| kept.whole).map(|kept| Kept {
+            previous: prior.properties.cloned(),
+            ..kept
+        });
         let mut declared: Vec<String> = match &known {
             Some(kept) => kept
                 .changed(self.call.schema, properties)
@@ -224,8 +243,19 @@ impl Flow<'_> {
                 .collect(),
             None => Vec::new(),
         };
-        self.drop_respelled(&object, properties, &mut declared)
+        self.drop_respelled(&object, prior.properties, properties, &mut declared)
             .await?;
+        self.refuse_unchangeable(&declared)?;
+        if let Some(kept) = known.as_ref().filter(|kept| kept.imported)
+            && declared.is_empty()
+        {
+            // This update completes the import, so it changes nothing.
+            let kept = Kept {
+                imported: false,
+                ..kept.clone()
+            };
+            return self.made_with(&object, kept).await.map(Applied::Done);
+        }
         let replaced: Vec<String> = declared
             .iter()
             .filter(|name| !self.in_place(name))
@@ -293,12 +323,14 @@ impl Flow<'_> {
             .schema
             .property(property)
             .is_some_and(|property| property.update != OnChange::Replace)
+            && !self.is_unchangeable(property)
     }
 
     /// A network that is called by its id now, and was called by its name, is the same network.
     async fn drop_respelled(
         &self,
         object: &Value,
+        previous: Option<&Values>,
         properties: &Values,
         declared: &mut Vec<String>,
     ) -> Result<(), Failure> {
@@ -313,6 +345,13 @@ impl Flow<'_> {
                 && let Takes::IdOf(named) = field.takes
                 && let Some(there) = object.get(field.field)
                 && ids(&self.call, named, value).await? == *there
+            {
+                continue;
+            }
+            let before = previous.and_then(|previous| previous.get(&name));
+            if let (Some(before), Some(after)) = (before, properties.get(&name))
+                && !self.in_place(&name)
+                && self.is_same_reference(&name, before, after).await?
             {
                 continue;
             }
@@ -360,24 +399,6 @@ impl Flow<'_> {
         })
     }
 
-    /// Takes over an object that is there: it gets this instance's mark. An update makes it what is declared.
-    pub(crate) async fn import(&self, physical_id: &str) -> Result<Made, Failure> {
-        let object = look(&self.call, self.kind, physical_id).await?;
-        let object = object.ok_or_else(|| {
-            let place = &self.call.cloud.place;
-            Failure::refused(format!(
-                "there is no {} {physical_id} in {place}",
-                self.row().type_name
-            ))
-        })?;
-        // What can't be changed can't be marked either: it is known by its id from now on.
-        let changes = |property: &PropertySchema| property.update != OnChange::Replace;
-        if self.call.schema.properties.iter().any(changes) {
-            crate::mark::put_on(&self.call, self.row(), &object).await?;
-        }
-        self.made_with(&object, self.half_made()).await
-    }
-
     fn stage(&self, object: &Value) -> Stage {
         self.row()
             .status
@@ -394,6 +415,13 @@ impl Flow<'_> {
         let Some(physical_id) = prior.physical_id else {
             return Ok(Observed::absent());
         };
+        // Only an object that Anneal does not manage is updated without any persisted state.
+        if let Some(aim) = aim.filter(|aim| aim.action == ActionKind::Update && kept.is_none())
+            && let Some(properties) = aim.properties
+        {
+            let found = self.inspect(physical_id, properties).await?;
+            return Ok(found.map_or_else(Observed::absent, |it| Observed::Present(Box::new(it))));
+        }
         let Some(object) = look(&self.call, self.kind, physical_id).await? else {
             return Ok(Observed::absent());
         };
@@ -431,7 +459,8 @@ impl Flow<'_> {
         let declared = kept.changed(self.call.schema, &Values::new());
         let is_declared = |name: &str| declared.iter().any(|path| path.top() == Some(name));
         let differs = |(name, was): (&String, &Value)| {
-            let found = self.kind.seen(object, name).unwrap_or_default();
+            let found = self.kind.watched(object, name, &kept.own);
+            let found = found.unwrap_or_default();
             (is_declared(name) && !is_same(was, &found)).then(|| PropertyDifference {
                 path: PropertyPath::property(name),
                 desired: was.clone(),

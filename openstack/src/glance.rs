@@ -10,6 +10,7 @@ use crate::cloud::Service;
 use crate::exchange::{Ask, in_query};
 use crate::find::is_uuid;
 use crate::flow::OWN;
+use crate::flow::compare::{Compared, by_fields, mismatch, missing};
 use crate::listing::Collection;
 use crate::mark::{KEY, Mark};
 use crate::object::{Call, Change, Kept, ResourceType};
@@ -79,6 +80,15 @@ async fn patch(call: &Call<'_>, image: &Value, changes: Vec<Value>) -> Result<()
     call.done(Ask::change(Service::Image, place(image)?, &body))
         .await
         .map(drop)
+}
+
+async fn members(call: &Call<'_>, image: &Value) -> Result<BTreeSet<String>, Failure> {
+    let path = format!("{}/members", place(image)?);
+    let response = call.done(Ask::get(Service::Image, path)).await?;
+    let members = response["members"].as_array().into_iter().flatten();
+    Ok(members
+        .filter_map(|it| it["member_id"].as_str().map(str::to_owned))
+        .collect())
 }
 
 async fn put_members(
@@ -208,5 +218,57 @@ impl ResourceType for WebImage {
             .first()
             .map(|image| id(image).map(str::to_owned))
             .transpose()
+    }
+
+    async fn compare(
+        &self,
+        call: &Call<'_>,
+        object: &Value,
+        properties: &Values,
+        name: &str,
+    ) -> Compared {
+        match (name, properties.get(name)) {
+            ("members", Some(declared)) => Ok(missing(
+                &texts(Some(declared)),
+                &members(call, object).await?,
+            )),
+            ("active", Some(declared)) => Ok(mismatch(
+                name,
+                declared,
+                &(object["status"] == "active").into(),
+            )),
+            ("extra_properties", Some(declared)) => {
+                Ok(mismatch(name, declared, object).map(|mut it| {
+                    it.found = Value::Null;
+                    it
+                }))
+            }
+            _ => by_fields(self, call, object, properties, name).await,
+        }
+    }
+
+    async fn annotate_import(
+        &self,
+        call: &Call<'_>,
+        object: &mut Value,
+        properties: &Values,
+    ) -> Result<(), Failure> {
+        let declared = texts(properties.get("members"));
+        let mut shared = BTreeSet::new();
+        if !declared.is_empty() {
+            shared = &declared & &members(call, object).await?;
+        }
+        object[OWN] =
+            json!({ "members": shared, "properties": properties.get("extra_properties") });
+        Ok(())
+    }
+
+    async fn write_mark(&self, call: &Call<'_>, object: &Value) -> Result<(), Failure> {
+        let tag = json!({ "op": "add", "path": format!("/{KEY}"), "value": call.ctx.instance_id });
+        patch(call, object, vec![tag]).await
+    }
+
+    fn has_own_mark(&self) -> bool {
+        true
     }
 }

@@ -8,7 +8,8 @@ use anneal_provider::{Diagnostic, Failure, PropertyPath, TypeSchema, Values, phy
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use crate::flow::OWN;
+use crate::flow::compare::{Compared, Mismatch};
+use crate::flow::{Leftovers, OWN, names_only};
 use crate::mark::known;
 use crate::object::{Call, Change, Kept, ResourceType};
 use crate::row::{Object, texts};
@@ -28,6 +29,11 @@ pub(crate) trait Joins: Send + Sync {
     /// What is wrong with the properties beyond what the schema tells.
     fn check(&self, _properties: &Values, _unknown: &[PropertyPath]) -> Vec<Diagnostic> {
         Vec::new()
+    }
+
+    /// Whether Heat's id for the resource is a random UUID, which names no object.
+    fn has_random_heat_id(&self) -> bool {
+        false
     }
 
     /// The id of what they are joined to.
@@ -174,5 +180,64 @@ impl<J: Joins> ResourceType for Joined<J> {
 
     fn seen(&self, object: &Value, property: &str) -> Option<Value> {
         (property == self.0.property()).then(|| object["joined"].clone())
+    }
+
+    async fn import_id(
+        &self,
+        call: &Call<'_>,
+        given: &str,
+        properties: &Values,
+    ) -> Result<Option<String>, Failure> {
+        let target = self.0.target(call, properties).await?;
+        if given.starts_with(&format!("{target}:")) {
+            return Ok(Some(given.to_owned()));
+        }
+        let is_declared = self.0.has_random_heat_id() || names_only(given, &target);
+        Ok(is_declared.then(|| format!("{target}:{}", physical_name(call.ctx))))
+    }
+
+    async fn compare(
+        &self,
+        call: &Call<'_>,
+        object: &Value,
+        properties: &Values,
+        name: &str,
+    ) -> Compared {
+        if name != self.0.property() {
+            return Ok(None);
+        }
+        let wanted = self.0.wanted(call, properties).await?;
+        let found = &object["joined"];
+        let is_complete = wanted.iter().all(|one| found.get(one).is_some());
+        Ok((!is_complete).then(|| Mismatch {
+            desired: shown("", &wanted)["joined"].take(),
+            found: found.clone(),
+        }))
+    }
+
+    async fn annotate_import(
+        &self,
+        call: &Call<'_>,
+        object: &mut Value,
+        properties: &Values,
+    ) -> Result<(), Failure> {
+        // Links that the template does not declare are neither owned nor watched.
+        let wanted = self.0.wanted(call, properties).await?;
+        if let Some(joined) = object["joined"].as_object_mut() {
+            joined.retain(|one, _| wanted.contains(one));
+        }
+        object[OWN] = json!(wanted);
+        Ok(())
+    }
+
+    async fn write_mark(&self, _call: &Call<'_>, _object: &Value) -> Result<(), Failure> {
+        // The row describes the target, which belongs to another resource.
+        Ok(())
+    }
+
+    async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {
+        Ok(Leftovers::Identified(
+            self.find(call, Some(properties)).await?,
+        ))
     }
 }

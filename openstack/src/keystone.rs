@@ -10,6 +10,7 @@ use serde_json::json;
 use crate::cloud::Service;
 use crate::exchange::{Ask, in_query};
 use crate::find::Named;
+use crate::flow::Leftovers;
 use crate::listing::Collection;
 use crate::mark::{self, Mark};
 use crate::object::{Call, Kept, Plain, ResourceType};
@@ -127,5 +128,16 @@ impl ResourceType for Role {
         );
         let roles = call.cloud.all(&ROLE.collection, &query).await?;
         mark::own(self, call, properties, &roles).await
+    }
+
+    async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {
+        let domain = properties.get("domain").cloned().unwrap_or_default();
+        let query = match ids(call, Named::Domain, &domain).await?.as_str() {
+            None | Some("") => String::new(),
+            Some(domain) => format!("domain_id={}", in_query(domain)),
+        };
+        Ok(Leftovers::Among(
+            call.cloud.all(&ROLE.collection, &query).await?,
+        ))
     }
 }

@@ -12,6 +12,7 @@ mod trunk;
 use crate::object::ResourceType;
 
 pub(crate) use port::port_body;
+pub(crate) use security_group::network_of;
 pub(crate) use table::{After, comes_after, one_of};
 
 /// All types of Neutron.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anneal_provider::{
-    CallContext, Diagnostic, Failure, PropertyPath, Recorded, TypeSchema, Values,
+    CallContext, Diagnostic, Failure, HandoverStep, PropertyPath, Recorded, TypeSchema, Values,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -13,8 +13,10 @@ use serde_json::{Value, json};
 
 use crate::cloud::Cloud;
 use crate::exchange::Ask;
-use crate::flow::OWN;
+use crate::flow::compare::{Compared, by_fields};
+use crate::flow::{Leftovers, OWN, Predecessor};
 use crate::listing::with_text_id;
+use crate::mark::Mark;
 use crate::row::{Object, Wanted, attributes, fields, id, named, named_and_marked, reset, seen};
 
 /// One call of the provider, with what all its steps need.
@@ -57,6 +59,12 @@ pub(crate) struct Kept {
     /// What the type keeps for itself.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub(crate) own: Value,
+    /// The object was imported, and the update that follows every import has not run yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) imported: bool,
+    /// The properties of the last create or update, if the engine passed them with this call.
+    #[serde(skip)]
+    pub(crate) previous: Option<Values>,
 }
 
 impl Kept {
@@ -204,6 +212,81 @@ pub(crate) trait ResourceType: Send + Sync {
 
     /// Deletes what was made beside the object, once that is gone, or never came to be.
     async fn sweep(&self, _call: &Call<'_>, _kept: Option<&Kept>) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// The value of a property that drift detection watches. `own` is [`Kept::own`].
+    fn watched(&self, object: &Value, property: &str, _own: &Value) -> Option<Value> {
+        self.seen(object, property)
+    }
+
+    /// Translates the id given to an import, which may be in Heat's format, into the physical id.
+    /// `None`: the id names no object that the properties could describe.
+    async fn import_id(
+        &self,
+        _call: &Call<'_>,
+        given: &str,
+        _properties: &Values,
+    ) -> Result<Option<String>, Failure> {
+        Ok(Some(given.to_owned()))
+    }
+
+    /// Compares one property, declared or not, with an object that is about to be imported.
+    async fn compare(
+        &self,
+        call: &Call<'_>,
+        object: &Value,
+        properties: &Values,
+        name: &str,
+    ) -> Compared {
+        by_fields(self, call, object, properties, name).await
+    }
+
+    /// Adds to an imported object the notes that [`keeps`](Self::keeps) needs. Changes nothing.
+    async fn annotate_import(
+        &self,
+        _call: &Call<'_>,
+        _object: &mut Value,
+        _properties: &Values,
+    ) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// Writes the ownership tag to an imported object.
+    async fn write_mark(&self, call: &Call<'_>, object: &Value) -> Result<(), Failure> {
+        crate::mark::put_on(call, self.object(), object).await
+    }
+
+    /// Whether the type writes the ownership tag to a place that its row does not name.
+    fn has_own_mark(&self) -> bool {
+        false
+    }
+
+    /// Lists the objects that a lost cluster may have created for these properties.
+    async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {
+        let row = self.object();
+        if let Mark::Alike(_) = row.mark {
+            return Ok(Leftovers::Identified(
+                self.find(call, Some(properties)).await?,
+            ));
+        }
+        let query = match row.collection.path {
+            // Private flavors and volume types are listed only on request.
+            "flavors" | "types" => "is_public=None",
+            _ => "",
+        };
+        Ok(Leftovers::Among(
+            call.cloud.all(&row.collection, query).await?,
+        ))
+    }
+
+    /// Moves exclusive attachments between an object and its replacement.
+    async fn hand_over(
+        &self,
+        _call: &Call<'_>,
+        _predecessor: &Predecessor<'_>,
+        _step: HandoverStep<'_>,
+    ) -> Result<(), Failure> {
         Ok(())
     }
 

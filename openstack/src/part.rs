@@ -6,8 +6,9 @@ use serde_json::{Value, json};
 
 use crate::exchange::Ask;
 use crate::find::Named;
+use crate::flow::Leftovers;
 use crate::listing::part_of;
-use crate::mark;
+use crate::mark::{self, Mark};
 use crate::neutron::{After, comes_after};
 use crate::object::{Call, ResourceType};
 use crate::row::{Object, ids, named_and_marked};
@@ -65,5 +66,30 @@ impl ResourceType for &'static Part {
         let whole = self.whole(call, mark::known(properties)?).await?;
         let parts = call.cloud.parts(&self.object.collection, &whole).await?;
         mark::own(self, call, properties, &parts).await
+    }
+
+    async fn import_id(
+        &self,
+        call: &Call<'_>,
+        given: &str,
+        properties: &Values,
+    ) -> Result<Option<String>, Failure> {
+        // Heat exports the id of the part alone.
+        let parent = self.whole(call, properties).await?;
+        Ok(match given.split_once(':') {
+            Some((named, _)) => (named == parent).then(|| given.to_owned()),
+            None => Some(format!("{parent}:{given}")),
+        })
+    }
+
+    async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {
+        if let Mark::Alike(_) = self.object.mark {
+            return Ok(Leftovers::Identified(
+                self.find(call, Some(properties)).await?,
+            ));
+        }
+        let parent = self.whole(call, properties).await?;
+        let parts = call.cloud.parts(&self.object.collection, &parent).await?;
+        Ok(Leftovers::Among(parts))
     }
 }

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use crate::cloud::Service;
 use crate::exchange::Ask;
 use crate::find::Named;
+use crate::flow::{Leftovers, names_only};
 use crate::listing::Collection;
 use crate::mark::{Mark, known};
 use crate::object::{Call, Change, ResourceType};
@@ -135,5 +136,22 @@ impl ResourceType for Quota {
         let wanted = fields(call, self.0, properties, None).await?;
         let is_so = wanted.iter().all(|(name, value)| quota[name] == *value);
         Ok(is_so.then_some(project))
+    }
+
+    async fn import_id(
+        &self,
+        call: &Call<'_>,
+        given: &str,
+        properties: &Values,
+    ) -> Result<Option<String>, Failure> {
+        // Heat exports a generated name.
+        let project = self.project(call, properties).await?;
+        Ok(names_only(given, &project).then_some(project))
+    }
+
+    async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {
+        Ok(Leftovers::Identified(
+            self.find(call, Some(properties)).await?,
+        ))
     }
 }

@@ -233,7 +233,17 @@ pub(crate) fn named_and_marked(
     {
         body.insert(field.to_owned(), declared.clone());
     }
+    if is_labelled(row) {
+        let label = physical_name(call.ctx);
+        body.entry("description").or_insert_with(|| label.into());
+    }
     row.mark.put(call.ctx, body);
+}
+
+/// Whether the generated name goes into the description. A floating IP has no name, and `up --adopt`
+/// could not otherwise tell which resource an unassociated address belongs to.
+pub(crate) fn is_labelled(row: &Object) -> bool {
+    row.collection.path == "floatingips"
 }
 
 /// What a property looks like in an object, by the row.

@@ -1,12 +1,13 @@
 //! What a resource would change of an object that it took over: read now, by its id, from this member. Changes nothing.
 
-use std::time::Duration;
+use std::{collections::HashMap, time::Duration};
 
 use anneal_proto::v1;
 use anneal_provider::{
     BootTime, CallContext, Observed, PlanRequest, PlannedAction, Prior, PropertyPath, Registry,
+    shown_id,
 };
-use anneal_statemachine::{id::StackId, outcome::Rejection};
+use anneal_statemachine::{command::Difference, id::StackId, outcome::Rejection};
 use anneal_template::evaluate_partial;
 use tokio::sync::watch;
 
@@ -23,6 +24,30 @@ use crate::{
 
 /// How long the object may take to answer.
 const READ_TIME: Duration = Duration::from_secs(30);
+
+/// The ids that a change imports, by resource name.
+pub(super) fn named(difference: &Difference) -> HashMap<String, String> {
+    let imports = difference.imports.iter();
+    imports
+        .filter(|import| !import.object.is_whatever_is_left() && import.object.private.is_empty())
+        .map(|it| {
+            (
+                it.resource.to_string(),
+                shown_id(&it.object.physical_id).into(),
+            )
+        })
+        .collect()
+}
+
+/// Shows the resources that import an object by id as imports instead of creates.
+pub(super) fn label(imported: &HashMap<String, String>, resources: &mut [v1::PreviewResource]) {
+    for resource in resources.iter_mut().filter(|it| it.action == "create") {
+        if let Some(id) = imported.get(&resource.name) {
+            resource.action = "import".to_owned();
+            resource.because = format!("{id} is imported if it matches the template");
+        }
+    }
+}
 
 /// Reads the object with this id as if it were the resource's.
 ///

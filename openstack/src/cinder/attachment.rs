@@ -9,6 +9,7 @@ use super::{VOLUMES, version_for};
 use crate::cloud::Service;
 use crate::exchange::{Answer, Ask};
 use crate::find::Named;
+use crate::flow::{Leftovers, link_id};
 use crate::mark::Mark;
 use crate::object::{Call, Kept, ResourceType};
 use crate::row::{Object, ids};
@@ -123,5 +124,20 @@ impl ResourceType for VolumeAttachment {
 
     fn seen(&self, _object: &Value, _property: &str) -> Option<Value> {
         None
+    }
+
+    async fn import_id(
+        &self,
+        call: &Call<'_>,
+        given: &str,
+        properties: &Values,
+    ) -> Result<Option<String>, Failure> {
+        link_id(self, call, given, properties).await
+    }
+
+    async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {
+        Ok(Leftovers::Identified(
+            self.find(call, Some(properties)).await?,
+        ))
     }
 }

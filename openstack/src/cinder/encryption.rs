@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use crate::cloud::Service;
 use crate::exchange::Ask;
 use crate::find::Named;
+use crate::flow::{Leftovers, link_id};
 use crate::listing::Collection;
 use crate::mark::{Mark, known};
 use crate::object::{Call, Change, Kept, ResourceType};
@@ -92,5 +93,20 @@ impl ResourceType for EncryptedVolumeType {
     ) -> Result<Option<String>, Failure> {
         let kind = kind(call, known(properties)?).await?;
         Ok(self.look(call, &kind).await?.map(|_| kind))
+    }
+
+    async fn import_id(
+        &self,
+        call: &Call<'_>,
+        given: &str,
+        properties: &Values,
+    ) -> Result<Option<String>, Failure> {
+        link_id(self, call, given, properties).await
+    }
+
+    async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {
+        Ok(Leftovers::Identified(
+            self.find(call, Some(properties)).await?,
+        ))
     }
 }

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use crate::cloud::Service;
 use crate::exchange::{Ask, in_query};
 use crate::find::Named;
+use crate::flow::compare::{Compared, by_fields, mismatch};
 use crate::joined::Joins;
 use crate::listing::Collection;
 use crate::mark::{KEY, Mark};
@@ -144,6 +145,19 @@ impl ResourceType for QosSpecs {
             _ => crate::row::seen(&SPECS, object, property),
         }
     }
+
+    async fn compare(
+        &self,
+        call: &Call<'_>,
+        object: &Value,
+        properties: &Values,
+        name: &str,
+    ) -> Compared {
+        match (name, properties.get(name), self.seen(object, name)) {
+            ("specs", Some(declared), Some(found)) => Ok(mismatch(name, declared, &found)),
+            _ => by_fields(self, call, object, properties, name).await,
+        }
+    }
 }
 
 /// The volume types that QoS specs hold for.
@@ -170,6 +184,10 @@ impl Joins for QosAssociation {
 
     fn property(&self) -> &'static str {
         "volume_types"
+    }
+
+    fn has_random_heat_id(&self) -> bool {
+        true
     }
 
     async fn target(&self, call: &Call<'_>, properties: &Values) -> Result<String, Failure> {

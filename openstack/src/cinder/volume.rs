@@ -14,6 +14,8 @@ use super::VOLUMES;
 use crate::cloud::Service;
 use crate::exchange::Ask;
 use crate::find::Named;
+use crate::flow::OWN;
+use crate::flow::compare::{Compared, by_fields, if_resolved, mismatch};
 use crate::mark::Mark;
 use crate::object::{Call, Change, Kept, ResourceType};
 use crate::row::{Field, Object, attributes, fields, id, ids, named_and_marked, seen};
@@ -67,11 +69,8 @@ impl ResourceType for Volume {
 
     fn complete_schema(&self, schema: &mut TypeSchema) {
         for property in &mut schema.properties {
-            match property.name.as_str() {
-                // What is restored into a volume is what it was made of.
-                "backup_id" => property.update = OnChange::Replace,
-                "volume_type" | "size" => property.update = OnChange::Depends,
-                _ => {}
+            if matches!(property.name.as_str(), "volume_type" | "size") {
+                property.update = OnChange::Depends;
             }
         }
     }
@@ -123,20 +122,21 @@ impl ResourceType for Volume {
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-        _before: Option<&Kept>,
+        before: Option<&Kept>,
     ) -> Result<Option<Value>, Failure> {
         let volume = id(object)?;
-        if changed.contains("backup_id")
-            && let Some(backup) = properties.get("backup_id")
-        {
-            let backup = ids(call, Named::Backup, backup).await?;
-            let path = format!("backups/{}/restore", backup.as_str().unwrap_or_default());
-            let body = json!({ "restore": { "volume_id": volume } });
-            call.done(Ask::post(Service::Volume, path, &body)).await?;
-            until(call, self, volume, |volume| {
-                volume["status"] != "restoring-backup"
-            })
-            .await?;
+        let mut restored = before.map(|kept| kept.own.clone()).unwrap_or_default();
+        if changed.contains("backup_id") {
+            let previous = before.and_then(|kept| kept.previous.as_ref());
+            if let Some(previous) = previous.filter(|_| restored.is_null()) {
+                restored = declared_backup(call, previous).await?;
+            }
+            let backup = declared_backup(call, properties).await?;
+            // Declaring the same backup again, as a rollback does, must not overwrite newer data.
+            if let Some(wanted) = backup.as_str().filter(|_| backup != restored) {
+                restore(call, object, wanted).await?;
+                restored = backup;
+            }
         }
         if changed.contains("read_only")
             && let Some(read_only) = properties.get("read_only")
@@ -150,7 +150,11 @@ impl ResourceType for Volume {
             .await?;
         }
         if changed.contains("backup_id") || changed.contains("read_only") {
-            return self.look(call, volume).await;
+            let mut updated = self.look(call, volume).await?;
+            if let Some(updated) = &mut updated {
+                updated[OWN] = restored;
+            }
+            return Ok(updated);
         }
         Ok(None)
     }
@@ -267,6 +271,63 @@ impl ResourceType for Volume {
         told.insert("metadata".to_owned(), metadata.to_string().into());
         Ok(told)
     }
+
+    async fn compare(
+        &self,
+        call: &Call<'_>,
+        object: &Value,
+        properties: &Values,
+        name: &str,
+    ) -> Compared {
+        match (name, properties.get(name).filter(|value| **value != "")) {
+            ("volume_type", Some(declared)) => match has_type(call, object, declared).await? {
+                true => Ok(None),
+                false => Ok(mismatch(name, declared, &object[name])),
+            },
+            // The volume type decides this.
+            ("multiattach", _) => Ok(None),
+            _ => by_fields(self, call, object, properties, name).await,
+        }
+    }
+
+    async fn annotate_import(
+        &self,
+        call: &Call<'_>,
+        object: &mut Value,
+        properties: &Values,
+    ) -> Result<(), Failure> {
+        object[OWN] = declared_backup(call, properties).await?;
+        Ok(())
+    }
+}
+
+/// The id of the declared backup, or its name if the backup no longer exists. Null if none is declared.
+/// [`Kept::own`] holds this value for the backup that was restored last.
+async fn declared_backup(call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
+    let Some(backup) = properties.get("backup_id").filter(|backup| **backup != "") else {
+        return Ok(Value::Null);
+    };
+    let resolved = if_resolved(ids(call, Named::Backup, backup).await)?;
+    Ok(resolved.unwrap_or_else(|| backup.clone()))
+}
+
+/// Overwrites the volume with a backup.
+async fn restore(call: &Call<'_>, volume: &Value, backup: &str) -> Result<(), Failure> {
+    let volume_id = id(volume)?;
+    if volume["status"] == "in-use" {
+        return Err(Failure::refused(format!(
+            "cannot restore backup {backup} into volume {volume_id}, because the volume is attached. \
+             Detach it first, or restore the previous `backup_id`"
+        )));
+    }
+    let path = format!(
+        "backups/{}/restore",
+        call.cloud.id_of(Named::Backup, backup).await?
+    );
+    let body = json!({ "restore": { "volume_id": volume_id } });
+    call.done(Ask::post(Service::Volume, path, &body)).await?;
+    let is_restored = |volume: &Value| volume["status"] != "restoring-backup";
+    until(call, &Volume, volume_id, is_restored).await.map(drop)
 }
 
 /// Whether a volume has the type that is called so. Cinder tells the type's name, and refuses to give it once more.

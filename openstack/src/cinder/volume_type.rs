@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use crate::access::{Access, projects};
 use crate::cloud::Service;
 use crate::exchange::{Ask, in_query};
+use crate::flow::compare::{Compared, by_access, by_fields};
 use crate::listing::Collection;
 use crate::mark::Mark;
 use crate::object::{Call, Change, Kept, ResourceType};
@@ -103,6 +104,19 @@ impl ResourceType for VolumeType {
 
     fn seen(&self, object: &Value, property: &str) -> Option<Value> {
         seen(&TYPE, object, property)
+    }
+
+    async fn compare(
+        &self,
+        call: &Call<'_>,
+        object: &Value,
+        properties: &Values,
+        name: &str,
+    ) -> Compared {
+        match name {
+            "projects" => by_access(&ACCESS, call, object, properties, name).await,
+            _ => by_fields(self, call, object, properties, name).await,
+        }
     }
 }
 

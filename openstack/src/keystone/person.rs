@@ -12,6 +12,7 @@ use crate::cloud::Service;
 use crate::exchange::Ask;
 use crate::find::Named;
 use crate::flow::OWN;
+use crate::flow::compare::{Compared, by_fields, missing};
 use crate::joined::{Joins, put};
 use crate::object::{Call, Kept, ResourceType};
 use crate::row::{Field, Object, id, ids, texts};
@@ -145,5 +146,37 @@ impl ResourceType for Person {
 
     fn is_complete(&self, _object: &Value, properties: &Values) -> bool {
         !properties.contains_key("roles") && !properties.contains_key("groups")
+    }
+
+    async fn compare(
+        &self,
+        call: &Call<'_>,
+        object: &Value,
+        properties: &Values,
+        name: &str,
+    ) -> Compared {
+        let kinds: [&dyn Joins; 2] = [&Grants(self.1), &Memberships];
+        match kinds.into_iter().find(|joins| joins.property() == name) {
+            Some(joins) if properties.contains_key(name) => {
+                let present = joins.there(call, id(object)?).await?.unwrap_or_default();
+                Ok(missing(&joins.wanted(call, properties).await?, &present))
+            }
+            _ => by_fields(self, call, object, properties, name).await,
+        }
+    }
+
+    async fn annotate_import(
+        &self,
+        call: &Call<'_>,
+        object: &mut Value,
+        properties: &Values,
+    ) -> Result<(), Failure> {
+        let kinds: [&dyn Joins; 2] = [&Grants(self.1), &Memberships];
+        for joins in kinds {
+            if properties.contains_key(joins.property()) {
+                object[OWN][joins.property()] = json!(joins.wanted(call, properties).await?);
+            }
+        }
+        Ok(())
     }
 }

@@ -15,6 +15,8 @@ use super::table::{After, comes_after, one_of};
 use crate::cloud::Service;
 use crate::exchange::{Ask, in_query};
 use crate::find::Named;
+use crate::flow::compare::{Compared, by_fields};
+use crate::flow::{Leftovers, link_id};
 use crate::listing::Collection;
 use crate::mark::Mark;
 use crate::object::{Call, Change, Kept, ResourceType};
@@ -199,6 +201,21 @@ impl ResourceType for RouterInterface {
     fn seen(&self, _object: &Value, _property: &str) -> Option<Value> {
         None
     }
+
+    async fn import_id(
+        &self,
+        call: &Call<'_>,
+        given: &str,
+        properties: &Values,
+    ) -> Result<Option<String>, Failure> {
+        link_id(self, call, given, properties).await
+    }
+
+    async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {
+        Ok(Leftovers::Identified(
+            self.find(call, Some(properties)).await?,
+        ))
+    }
 }
 
 const GATEWAY: Object = link(
@@ -294,6 +311,21 @@ impl ResourceType for RouterGateway {
 
     fn seen(&self, _object: &Value, _property: &str) -> Option<Value> {
         None
+    }
+
+    async fn import_id(
+        &self,
+        call: &Call<'_>,
+        given: &str,
+        properties: &Values,
+    ) -> Result<Option<String>, Failure> {
+        link_id(self, call, given, properties).await
+    }
+
+    async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {
+        Ok(Leftovers::Identified(
+            self.find(call, Some(properties)).await?,
+        ))
     }
 }
 
@@ -489,5 +521,34 @@ impl ResourceType for FloatingIpAssociation {
 
     fn seen(&self, object: &Value, property: &str) -> Option<Value> {
         (property == self.0.end).then(|| object["port_id"].clone())
+    }
+
+    async fn import_id(
+        &self,
+        call: &Call<'_>,
+        given: &str,
+        properties: &Values,
+    ) -> Result<Option<String>, Failure> {
+        link_id(self, call, given, properties).await
+    }
+
+    async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {
+        Ok(Leftovers::Identified(
+            self.find(call, Some(properties)).await?,
+        ))
+    }
+
+    async fn compare(
+        &self,
+        call: &Call<'_>,
+        object: &Value,
+        properties: &Values,
+        name: &str,
+    ) -> Compared {
+        // `import_id` has matched both ends.
+        if name != "fixed_ip_address" {
+            return Ok(None);
+        }
+        by_fields(self, call, object, properties, name).await
     }
 }

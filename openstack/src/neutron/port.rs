@@ -2,12 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{Failure, TypeSchema, Values};
+use anneal_provider::{Failure, HandoverStep, TypeSchema, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use super::table::{STATUS, comes_after, put_tags, seen};
+use crate::cloud::Service;
+use crate::exchange::Ask;
 use crate::find::Named;
+use crate::flow::Predecessor;
+use crate::flow::compare::satisfies;
 use crate::listing::Collection;
 use crate::mark::Mark;
 use crate::object::{Call, Kept, ResourceType};
@@ -45,7 +49,6 @@ impl ResourceType for Port {
     fn complete_schema(&self, schema: &mut TypeSchema) {
         // Without a subnet a port gets no address, and never will.
         comes_after(schema, &[("OS::Neutron::Subnet", "network", "network")]);
-        schema.holds = vec![("fixed_ips".to_owned(), "ip_address".to_owned())];
     }
 
     async fn fields(
@@ -105,6 +108,44 @@ impl ResourceType for Port {
         told.insert("subnets".to_owned(), subnets.into());
         Ok(told)
     }
+
+    async fn hand_over(
+        &self,
+        call: &Call<'_>,
+        predecessor: &Predecessor<'_>,
+        step: HandoverStep<'_>,
+    ) -> Result<(), Failure> {
+        let Some(port) = self.look(call, predecessor.id).await? else {
+            return Ok(());
+        };
+        let current = port["fixed_ips"].as_array().cloned().unwrap_or_default();
+        let wanted = match step {
+            HandoverStep::Release { successor } => {
+                let network = successor.get("network").cloned().unwrap_or_default();
+                if ids(call, Named::Network, &network).await? != port["network_id"] {
+                    return Ok(());
+                }
+                without_addresses_of(successor, &current)
+            }
+            HandoverStep::Restore => {
+                let recorded = predecessor
+                    .attributes
+                    .and_then(|it| it.get("fixed_ips")?.as_array());
+                // Any other difference is not the result of a release.
+                match recorded.filter(|recorded| current.iter().all(|it| recorded.contains(it))) {
+                    Some(recorded) => recorded.clone(),
+                    None => return Ok(()),
+                }
+            }
+            _ => return Ok(()),
+        };
+        if wanted.len() != current.len() {
+            let body = json!({ "port": { "fixed_ips": wanted } });
+            let path = PORT.collection.of(predecessor.id);
+            call.done(Ask::put(Service::Network, path, &body)).await?;
+        }
+        Ok(())
+    }
 }
 
 /// The fields of a port, as they are also of ports that servers ask for.
@@ -157,4 +198,18 @@ pub(super) async fn addresses_body(call: &Call<'_>, addresses: &[Value]) -> Resu
         told.push(Value::Object(body));
     }
     Ok(told.into())
+}
+
+/// The addresses of a port that its successor does not declare.
+fn without_addresses_of(successor: &Values, addresses: &[Value]) -> Vec<Value> {
+    let declared = successor.get("fixed_ips").and_then(Value::as_array);
+    let is_needed = |address: &Value| {
+        let mut declared = declared.into_iter().flatten();
+        declared.any(|it| satisfies("ip_address", &it["ip_address"], &address["ip_address"]))
+    };
+    addresses
+        .iter()
+        .filter(|it| !is_needed(it))
+        .cloned()
+        .collect()
 }

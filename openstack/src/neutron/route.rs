@@ -10,6 +10,7 @@ use super::table::comes_after;
 use crate::cloud::Service;
 use crate::exchange::Ask;
 use crate::find::Named;
+use crate::flow::Leftovers;
 use crate::joined::{Joined, Joins};
 use crate::listing::Collection;
 use crate::mark::{Mark, known};
@@ -122,6 +123,23 @@ impl ResourceType for ExtraRoute {
         let router = router(call, properties, "router_id").await?;
         let id = format!("{router}:{}", told(&Value::Object(properties.clone())));
         Ok(self.look(call, &id).await?.map(|_| id))
+    }
+
+    async fn import_id(
+        &self,
+        call: &Call<'_>,
+        given: &str,
+        properties: &Values,
+    ) -> Result<Option<String>, Failure> {
+        // Heat exports `ROUTER:DESTINATION:NEXTHOP`.
+        let found = self.find(call, Some(properties)).await?;
+        Ok(found.filter(|id| id == given || id.replace(" via ", ":") == given))
+    }
+
+    async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {
+        Ok(Leftovers::Identified(
+            self.find(call, Some(properties)).await?,
+        ))
     }
 }
 

@@ -1,6 +1,7 @@
 //! `OS::Neutron::SecurityGroup`: a group, and the rules that it declares.
 //!
-//! Each of those rules carries the group's mark, so that rules of other resources, and of people, are left alone.
+//! Each of those rules carries the group's mark, so that rules of other resources, and of people, are left alone. Rules
+//! cannot be tagged afterwards, so the ids of imported rules are persisted in [`Kept::own`] instead.
 
 use std::collections::BTreeSet;
 
@@ -13,6 +14,8 @@ use super::table::seen;
 use crate::cloud::Service;
 use crate::exchange::Ask;
 use crate::find::Named;
+use crate::flow::OWN;
+use crate::flow::compare::{Compared, Mismatch, by_fields, if_resolved};
 use crate::listing::Collection;
 use crate::mark::{self, Mark};
 use crate::object::{Call, Kept, ResourceType};
@@ -54,7 +57,7 @@ impl ResourceType for SecurityGroup {
         object: &Value,
         properties: &Values,
         changed: &BTreeSet<String>,
-        _before: Option<&Kept>,
+        before: Option<&Kept>,
     ) -> Result<Option<Value>, Failure> {
         if !changed.contains("rules") {
             return Ok(None);
@@ -62,6 +65,7 @@ impl ResourceType for SecurityGroup {
         let group = id(object)?;
         let wanted = wanted(call, group, properties).await?;
         let there = rules_of(object);
+        let imported = imported_rules(call, object, before).await?;
         let declares_egress = wanted.iter().any(|rule| rule["direction"] == "egress");
         let defaults = match declares_egress {
             true => defaults(call, group, &there).await?,
@@ -69,7 +73,9 @@ impl ResourceType for SecurityGroup {
         };
         // A new group lets everything out, until it says what may go out; and again once it says that no more.
         let is_surplus = |rule: &&Value| {
-            (is_own(call, rule) || (may_be_default(rule) && defaults.contains(&essence(rule))))
+            (is_own(call, rule)
+                || imported.contains(&rule["id"])
+                || (may_be_default(rule) && defaults.contains(&essence(rule))))
                 && !wanted.iter().any(|wanted| is_same(wanted, rule))
         };
         let (surplus, left): (Vec<&Value>, Vec<&Value>) = there.iter().partition(is_surplus);
@@ -95,7 +101,17 @@ impl ResourceType for SecurityGroup {
             }));
         }
         add(call, missing).await?;
-        self.look(call, group).await
+        let mut updated = self.look(call, group).await?;
+        if let Some(updated) = &mut updated {
+            let remaining = left.iter().map(|rule| &rule["id"]);
+            let remaining: Vec<&Value> = remaining.filter(|id| imported.contains(id)).collect();
+            updated[OWN] = if remaining.is_empty() {
+                Value::Null
+            } else {
+                json!(remaining)
+            };
+        }
+        Ok(updated)
     }
 
     fn is_complete(&self, _object: &Value, properties: &Values) -> bool {
@@ -105,6 +121,10 @@ impl ResourceType for SecurityGroup {
     }
 
     fn seen(&self, object: &Value, property: &str) -> Option<Value> {
+        self.watched(object, property, &Value::Null)
+    }
+
+    fn watched(&self, object: &Value, property: &str, imported: &Value) -> Option<Value> {
         if property != "rules" {
             return seen(&GROUP, object, property);
         }
@@ -112,12 +132,78 @@ impl ResourceType for SecurityGroup {
         let own = description.strip_prefix(mark::without(description))?.trim();
         let own = rules_of(object).into_iter().filter(|rule| {
             let description = rule["description"].as_str().unwrap_or_default();
-            !own.is_empty() && description.ends_with(own)
+            (!own.is_empty() && description.ends_with(own))
+                || imported
+                    .as_array()
+                    .is_some_and(|ids| ids.contains(&rule["id"]))
         });
         let mut rules: Vec<Value> = own.map(|rule| essence(&rule)).collect();
         rules.sort_by_key(Value::to_string);
         Some(rules.into())
     }
+
+    async fn compare(
+        &self,
+        call: &Call<'_>,
+        object: &Value,
+        properties: &Values,
+        name: &str,
+    ) -> Compared {
+        if name != "rules" {
+            return by_fields(self, call, object, properties, name).await;
+        }
+        let wanted = wanted(call, id(object)?, properties).await?;
+        let present = rules_of(object);
+        let is_present = |rule: &Value| present.iter().any(|other| is_same(rule, other));
+        let sorted = |rules: &[Value]| {
+            let mut rules: Vec<Value> = rules.iter().map(essence).collect();
+            rules.sort_by_key(Value::to_string);
+            Value::from(rules)
+        };
+        Ok((!wanted.iter().all(is_present)).then(|| Mismatch {
+            desired: sorted(&wanted),
+            found: sorted(&present),
+        }))
+    }
+
+    async fn annotate_import(
+        &self,
+        call: &Call<'_>,
+        object: &mut Value,
+        properties: &Values,
+    ) -> Result<(), Failure> {
+        let declared = wanted(call, id(object)?, properties).await?;
+        object[OWN] = matching_rules(call, object, &declared).into();
+        Ok(())
+    }
+}
+
+/// The ids of the rules that match these declared ones, except rules of other resources.
+fn matching_rules(call: &Call<'_>, group: &Value, declared: &[Value]) -> Vec<Value> {
+    let is_unclaimed = |rule: &Value| {
+        let owner = Mark::Description.instance_on(rule);
+        owner.is_none_or(|owner| call.ctx.is_of_another_cluster(owner))
+    };
+    let mut rules = rules_of(group);
+    rules.retain(|rule| is_unclaimed(rule) && declared.iter().any(|it| is_same(it, rule)));
+    rules.iter().map(|rule| rule["id"].clone()).collect()
+}
+
+/// The ids of the untagged rules that belong to the template: those recorded by an import, and those
+/// that the previous template declared.
+async fn imported_rules(
+    call: &Call<'_>,
+    group: &Value,
+    before: Option<&Kept>,
+) -> Result<Vec<Value>, Failure> {
+    let recorded = before.and_then(|kept| kept.own.as_array());
+    let mut imported = recorded.cloned().unwrap_or_default();
+    if let Some(previous) = before.and_then(|kept| kept.previous.as_ref())
+        && let Some(declared) = if_resolved(wanted(call, id(group)?, previous).await)?
+    {
+        imported.extend(matching_rules(call, group, &declared));
+    }
+    Ok(imported)
 }
 
 fn rules_of(group: &Value) -> Vec<Value> {
@@ -252,7 +338,7 @@ async fn add(call: &Call<'_>, rules: Vec<Value>) -> Result<(), Failure> {
 }
 
 /// `10.1.2.3/8` is `10.0.0.0/8`, and an address alone is a network of one.
-fn network_of(prefix: &str) -> String {
+pub(crate) fn network_of(prefix: &str) -> String {
     let (address, length) = prefix.split_once('/').unwrap_or((prefix, ""));
     match address.parse::<std::net::IpAddr>() {
         Ok(std::net::IpAddr::V4(address)) => {

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::exchange::Ask;
 use crate::find::Named;
+use crate::flow::compare::{Compared, by_fields, mismatch};
 use crate::listing::Collection;
 use crate::mark::Mark;
 use crate::object::{Call, Change, Kept, ResourceType, put};
@@ -211,6 +212,8 @@ const ROWS: &[Row] = &[
     ),
 ];
 
+const RULE: &str = "OS::Neutron::SecurityGroupRule";
+
 /// The types of the table.
 pub(super) fn kinds() -> Vec<Box<dyn ResourceType>> {
     let kind = |row: &'static Row| -> Box<dyn ResourceType> { Box::new(NetworkObject(row)) };
@@ -344,6 +347,38 @@ impl ResourceType for NetworkObject {
 
     fn seen(&self, object: &Value, property: &str) -> Option<Value> {
         seen(self.object(), object, property)
+    }
+
+    async fn compare(
+        &self,
+        call: &Call<'_>,
+        object: &Value,
+        properties: &Values,
+        name: &str,
+    ) -> Compared {
+        let is_declared = properties.get(name).is_some_and(|value| *value != "");
+        match (self.object().type_name, name) {
+            // A rule with a restriction that the template lacks is a different rule.
+            (RULE, _)
+                if !is_declared
+                    && name != "description"
+                    && properties.contains_key("security_group") =>
+            {
+                let found = self.seen(object, name).unwrap_or_default();
+                Ok(mismatch(name, &Value::Null, &found))
+            }
+            // Neutron does not report the subnet of a floating IP.
+            (_, "floating_subnet") => Ok(None),
+            _ => by_fields(self, call, object, properties, name).await,
+        }
+    }
+
+    async fn write_mark(&self, call: &Call<'_>, object: &Value) -> Result<(), Failure> {
+        match self.object().type_name {
+            // Rules are immutable.
+            RULE => Ok(()),
+            _ => crate::mark::put_on(call, self.object(), object).await,
+        }
     }
 }
 

@@ -1,5 +1,8 @@
 //! The disks that a server starts with.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use anneal_provider::value::{as_boolean, as_text};
 use anneal_provider::{Failure, Values};
 use serde_json::{Value, json};
 
@@ -116,4 +119,29 @@ async fn source(call: &Call<'_>, disk: &Values, boot_index: i64) -> Result<Value
     Err(Failure::refused(
         "`block_device_mapping_v2`: each disk needs one of volume_id, snapshot_id, image, swap_size, ephemeral_size",
     ))
+}
+
+/// The existing volumes that the properties attach, by id, each with its `delete_on_termination`.
+pub(super) async fn declared_volumes(
+    call: &Call<'_>,
+    properties: &Values,
+) -> Result<BTreeMap<String, bool>, Failure> {
+    let mut volumes = BTreeMap::new();
+    for name in ["block_device_mapping", "block_device_mapping_v2"] {
+        let disks = properties.get(name).and_then(Value::as_array);
+        for disk in disks.map_or(&[][..], Vec::as_slice) {
+            let volume = ids(call, Named::Volume, &disk["volume_id"]).await?;
+            if let Some(volume) = volume.as_str().filter(|volume| !volume.is_empty()) {
+                let is_deleted = as_boolean(&disk["delete_on_termination"]).unwrap_or_default();
+                volumes.insert(volume.to_owned(), is_deleted);
+            }
+        }
+    }
+    Ok(volumes)
+}
+
+/// The ids of the volumes that are attached to a server. `None`: Nova does not report them.
+pub(super) fn attached_volumes(server: &Value) -> Option<BTreeSet<String>> {
+    let volumes = server["os-extended-volumes:volumes_attached"].as_array()?;
+    Some(volumes.iter().filter_map(|it| as_text(&it["id"])).collect())
 }

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use crate::access::{Access, projects};
 use crate::cloud::Service;
 use crate::exchange::{Ask, in_query};
+use crate::flow::compare::{Compared, by_access, by_fields, mismatch};
 use crate::listing::Collection;
 use crate::mark::Mark;
 use crate::object::{Call, Change, Kept, ResourceType};
@@ -134,6 +135,33 @@ impl ResourceType for Flavor {
         let specs = call.done(Ask::get(Service::Compute, path)).await?;
         told.insert("extra_specs".to_owned(), specs["extra_specs"].clone());
         Ok(told)
+    }
+
+    async fn compare(
+        &self,
+        call: &Call<'_>,
+        object: &Value,
+        properties: &Values,
+        name: &str,
+    ) -> Compared {
+        match (name, properties.get(name)) {
+            ("tenants", _) => by_access(&ACCESS, call, object, properties, name).await,
+            ("extra_specs", Some(declared)) => {
+                let path = format!("flavors/{}/os-extra_specs", in_query(id(object)?));
+                let response = call.done(Ask::get(Service::Compute, path)).await?;
+                Ok(mismatch(name, declared, &response[name]))
+            }
+            _ => by_fields(self, call, object, properties, name).await,
+        }
+    }
+
+    async fn write_mark(&self, call: &Call<'_>, object: &Value) -> Result<(), Failure> {
+        let description = FLAVOR.mark.without("description", &object["description"]);
+        let mut body = Values::from_iter([("description".to_owned(), description)]);
+        FLAVOR.mark.put(call.ctx, &mut body);
+        let body = json!({ "flavor": body });
+        let request = Ask::put(Service::Compute, FLAVOR.collection.of(id(object)?), &body);
+        call.done(request.at(DESCRIBED)).await.map(drop)
     }
 }
 

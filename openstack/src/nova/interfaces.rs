@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use anneal_provider::{Failure, FailureClass, Values};
 use serde_json::{Value, json};
 
-use super::networks::{NETWORKS, PORTS, declared, floating_ips, own_ports, put};
+use super::networks::{NETWORKS, PORTS, declared, floating_ips, put};
+use super::ports::{self, implicit_ports};
 use crate::cloud::Service;
 use crate::exchange::Ask;
 use crate::find::Named;
@@ -21,7 +22,7 @@ const ADDRESSES: Collection = Collection::network("floatingips", "floatingip", "
 pub(super) const DECLARED: &str = "anneal:interfaces";
 
 /// The server's interfaces.
-async fn interfaces(call: &Call<'_>, server: &str) -> Result<Vec<Value>, Failure> {
+pub(super) async fn interfaces(call: &Call<'_>, server: &str) -> Result<Vec<Value>, Failure> {
     let mut answer = call
         .done(Ask::get(
             Service::Compute,
@@ -97,11 +98,12 @@ pub(super) async fn change(
     before: &Kept,
 ) -> Result<Value, Failure> {
     let server = id(server)?;
+    ports::update(call, server, properties, before).await?;
     let mut body = Values::new();
     put(call, properties, &mut body, None).await?;
     let mut there = interfaces(call, server).await?;
     let own = Own {
-        marked: own_ports(call).await?,
+        marked: implicit_ports(call, before).await?,
         kept: before.own["interfaces"].as_array(),
     };
     let wanted = match body.remove("networks") {
@@ -142,7 +144,7 @@ const DETACHED: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(300);
 
 /// Takes interfaces off, and deletes the ports that were made for them.
-async fn detach(
+pub(super) async fn detach(
     call: &Call<'_>,
     server: &str,
     gone: &[Value],

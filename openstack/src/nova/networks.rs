@@ -47,7 +47,7 @@ pub(super) fn declared(properties: &Values) -> Vec<Values> {
 }
 
 /// Whether a network's port is to be made here.
-fn has_own_port(network: &Values) -> bool {
+pub(super) fn has_own_port(network: &Values) -> bool {
     !network.contains_key("port")
         && (network.contains_key("subnet") || network.contains_key("port_extra_properties"))
 }
@@ -174,7 +174,7 @@ pub(super) async fn own_ports(call: &Call<'_>) -> Result<Vec<Value>, Failure> {
 const DIGEST_LETTERS: usize = 12;
 
 /// The name of the port for the nth entry of a kind: the same as long as that entry says the same, wherever it stands.
-fn port_name(call: &Call<'_>, network: &Values, nth: usize) -> String {
+pub(super) fn port_name(call: &Call<'_>, network: &Values, nth: usize) -> String {
     let mut entry: Vec<String> = network
         .iter()
         .filter(|(name, _)| !matches!(name.as_str(), "floating_ip" | "tag"))

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use anneal_provider::value::as_text;
 use anneal_provider::{
-    AttributeSchema, Diagnostic, Failure, Kind, OnChange, PropertyPath, TypeSchema, Values, Verdict,
+    AttributeSchema, Diagnostic, Failure, HandoverStep, Kind, OnChange, PropertyPath, TypeSchema,
+    Values, Verdict,
 };
 use async_trait::async_trait;
 use base64::Engine;
@@ -12,10 +13,14 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Value, json};
 
 use super::agent::{self, Agent};
-use super::{SERVERS, addresses, block_device, interfaces, networks, resize, user_data};
+use super::{
+    SERVERS, addresses, block_device, handover, import, interfaces, networks, resize, user_data,
+};
 use crate::cloud::Service;
 use crate::exchange::Ask;
 use crate::find::Named;
+use crate::flow::Predecessor;
+use crate::flow::compare::Compared;
 use crate::mark::{self, Mark};
 use crate::neutron::comes_after;
 use crate::object::{Call, Change, Kept, ResourceType};
@@ -69,7 +74,7 @@ const SERVER: Object = Object {
 };
 
 /// Tags have a call of their own since this version.
-const TAGS: &str = "2.26";
+pub(super) const TAGS: &str = "2.26";
 
 /// A server.
 pub(super) struct Server;
@@ -82,16 +87,6 @@ impl ResourceType for Server {
 
     fn complete_schema(&self, schema: &mut TypeSchema) {
         schema.suspends = true;
-        // A port, an address or a volume is at one server at a time.
-        let holds = [
-            ("networks", "port"),
-            ("networks", "fixed_ip"),
-            ("block_device_mapping", "volume_id"),
-            ("block_device_mapping_v2", "volume_id"),
-        ];
-        schema.holds = holds
-            .map(|(property, key)| (property.to_owned(), key.to_owned()))
-            .into();
         comes_after(
             schema,
             &[("OS::Neutron::Subnet", "networks[].network|uuid", "network")],
@@ -287,6 +282,9 @@ impl ResourceType for Server {
         if kept.is_none_or(|kept| !kept.whole || kept.own["ports"] == true) {
             networks::delete_ports(call).await?;
         }
+        if let Some(kept) = kept {
+            import::delete_ports(call, kept).await?;
+        }
         Ok(())
     }
 
@@ -322,11 +320,19 @@ impl ResourceType for Server {
     fn keeps(&self, object: &Value, properties: &Values, before: Option<&Kept>) -> Value {
         // Also ports of networks that are not declared any more may have outlived a change.
         let made = before.is_some_and(|kept| kept.own["ports"] == true);
-        json!({
+        let mut own = json!({
             "ports": made || networks::makes_ports(properties),
             "floating_ips": networks::floating_ips(properties),
             "interfaces": interfaces::kept(object, before),
-        })
+        });
+        let imported = match object.get(interfaces::DECLARED) {
+            Some(_) => object.get(import::PORTS_NOTE),
+            None => before.and_then(|kept| kept.own.get(import::PORTS_KEY)),
+        };
+        if let Some(imported) = imported {
+            own[import::PORTS_KEY] = imported.clone();
+        }
+        own
     }
 
     async fn attributes(
@@ -354,6 +360,34 @@ impl ResourceType for Server {
             .as_str()
             .unwrap_or_default()
             .to_owned()
+    }
+
+    async fn compare(
+        &self,
+        call: &Call<'_>,
+        object: &Value,
+        properties: &Values,
+        name: &str,
+    ) -> Compared {
+        import::compare(call, object, properties, name).await
+    }
+
+    async fn annotate_import(
+        &self,
+        call: &Call<'_>,
+        object: &mut Value,
+        properties: &Values,
+    ) -> Result<(), Failure> {
+        import::annotate(call, object, properties).await
+    }
+
+    async fn hand_over(
+        &self,
+        call: &Call<'_>,
+        predecessor: &Predecessor<'_>,
+        step: HandoverStep<'_>,
+    ) -> Result<(), Failure> {
+        handover::step(call, predecessor, step).await
     }
 }
 

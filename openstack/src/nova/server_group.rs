@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use crate::cloud::Service;
 use crate::exchange::Ask;
+use crate::flow::Leftovers;
 use crate::listing::Collection;
 use crate::mark::Mark;
 use crate::object::{Call, ResourceType};
@@ -122,5 +123,11 @@ impl ResourceType for ServerGroup {
         (property == "policies")
             .then(|| object["policies"].clone())
             .filter(|policies| !policies.is_null())
+    }
+
+    async fn leftovers(&self, call: &Call<'_>, _properties: &Values) -> Result<Leftovers, Failure> {
+        // This listing is paged by offset, and rejects a marker.
+        let groups = call.cloud.page(&GROUP.collection, "limit=1000").await?;
+        Ok(Leftovers::Among(groups))
     }
 }

@@ -13,33 +13,6 @@ fn server(networks: &Value) -> Value {
 }
 
 #[tokio::test]
-async fn a_server_with_an_address_of_its_own_makes_way_for_its_successor() {
-    let cloud = Cloud::start().await;
-    let mut ground = Ground::of(&cloud);
-    let (net, _) = ground.network("10.80.0.0/24").await;
-    let networks = json!([{ "network": net, "fixed_ip": "10.80.0.10" }]);
-    let mut declared = server(&networks);
-    let old = cloud.create("server", SERVER, &declared).await;
-    declared["user_data"] = json!("#!/bin/sh\ntrue\n");
-    let update = cloud.update("server", SERVER, &old, &declared).await;
-    assert!(matches!(update, Applied::NeedsReplace { .. }), "{update:?}");
-
-    let beside = cloud.try_create("successor", SERVER, &declared).await;
-    assert!(beside.is_err(), "one address is at one server: {beside:?}");
-    let schemas = cloud.provider.schemas();
-    let schema = schemas.iter().find(|schema| schema.name == SERVER);
-    let schema = schema.expect("servers have a schema");
-    assert!(schema.goes_first(&values(&declared)));
-    assert!(!schema.goes_first(&values(&server(&json!([{ "network": "private" }])))));
-
-    cloud.delete("server", SERVER, &old).await;
-    let successor = cloud.create("successor", SERVER, &declared).await;
-    assert_eq!(successor.attributes["first_address"], "10.80.0.10");
-    cloud.delete("successor", SERVER, &successor).await;
-    ground.clear().await;
-}
-
-#[tokio::test]
 async fn a_network_that_is_added_has_the_security_groups_of_the_server() {
     let cloud = Cloud::start().await;
     let mut ground = Ground::of(&cloud);

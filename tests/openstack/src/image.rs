@@ -138,6 +138,14 @@ fn change(world: &mut World, call: &Call, mut image: Value, path: &[&str]) -> Ou
             let pair = |member: &str| (id.clone(), member.to_owned());
             let members = &mut world.images.1;
             match (method, rest) {
+                ("GET", []) => {
+                    let own = members.iter().filter(|(image, _)| *image == id);
+                    let own = own.map(|(_, member)| json!({ "member_id": member, "image_id": id }));
+                    Ok(Answer::new(
+                        200,
+                        json!({ "members": own.collect::<Value>() }),
+                    ))
+                }
                 ("POST", []) => {
                     let member = pair(text(&call.body["member"]));
                     if members.contains(&member) {

@@ -3,6 +3,8 @@
 //! The cloud is the stand-in of `tests/openstack`; what does not need its faults and its journal also runs on a real one, if
 //! `ANNEAL_TEST_CLOUD` names one of `clouds.yaml`.
 
+mod existing;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,

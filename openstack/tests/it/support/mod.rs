@@ -1,6 +1,9 @@
 //! What the tests of the provider share: a cloud, calls, and the steps of an object's life.
 //!
 //! The cloud is the stand-in of `tests/openstack`, or a real one if `ANNEAL_TEST_CLOUD` names one of `clouds.yaml`.
+
+mod resource;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,6 +18,8 @@ use anneal_provider::{
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+
+pub(crate) use self::resource::{Resource, writes_during};
 
 /// Names a real cloud of `clouds.yaml`.
 pub(crate) const REAL_CLOUD: &str = "ANNEAL_TEST_CLOUD";

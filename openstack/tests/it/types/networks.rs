@@ -33,9 +33,9 @@ async fn what_shares_and_limits_networks() {
 
     life(
         "OS::Neutron::RBACPolicy",
-        json!({ "object_type": "network", "object_id": net, "action": "access_as_shared", "target_tenant": "someone" }),
-        json!({ "target_tenant": "someone-else" }),
-        json!({ "target_tenant": "someone-else", "object_id": net }),
+        json!({ "object_type": "network", "object_id": net, "action": "access_as_shared", "target_tenant": NOBODY }),
+        json!({ "target_tenant": "*" }),
+        json!({ "target_tenant": "*", "object_id": net }),
         json!({ "action": "access_as_external" }),
     )
     .live(&cloud)
@@ -120,7 +120,7 @@ async fn trunks_and_forwarded_ports() {
         json!({ "port": one, "sub_ports": [sub_port(&two, 7)] }),
         json!({ "sub_ports": [sub_port(&three, 7)], "description": "for one" }),
         json!({ "sub_ports": [shown(&three, 7)] }),
-        json!({ "port": two }),
+        json!({}),
     )
     .live(&cloud)
     .await;

@@ -24,7 +24,7 @@ async fn who_may_do_what() {
         json!({ "domain": named("domain") }),
         json!({ "tags": ["a"], "enabled": false }),
         json!({ "tags": ["a"], "enabled": false, "domain_id": in_domain.physical_id }),
-        json!({ "domain": "default" }),
+        json!({}),
     );
     let in_project = project.lived(&cloud).await;
     let role = life(
@@ -42,7 +42,7 @@ async fn who_may_do_what() {
         json!({ "domain": in_domain.physical_id, "roles": [on_project] }),
         json!({ "roles": [on_domain], "description": "some" }),
         json!({ "domain_id": in_domain.physical_id }),
-        json!({ "domain": "default" }),
+        json!({}),
     );
     let in_group = group.lived(&cloud).await;
     let user = life(
@@ -50,7 +50,7 @@ async fn who_may_do_what() {
         json!({ "domain": in_domain.physical_id, "password": "Secret-1", "groups": [in_group.physical_id] }),
         json!({ "email": "me@example.org", "groups": [], "password": "Secret-2" }),
         json!({ "email": "me@example.org", "enabled": true }),
-        json!({ "domain": "default" }),
+        json!({}),
     );
     let someone = user.lived(&cloud).await;
     let granted = |grant: &Value| {

@@ -170,6 +170,12 @@ fn routed(world: &mut World, call: &Call) -> Outcome {
         (_, ["types", rest @ ..]) => types::answer(world, call, rest),
         (_, ["attachments", rest @ ..]) => attachments::answer(world, call, rest),
         ("GET", ["backups"] | ["backups", "detail"]) => told("backups", json!([])),
+        // Backups are not modelled: any id restores at once, and only the journal shows it.
+        ("POST", ["backups", backup, "restore"]) => {
+            let volume = &call.body["restore"]["volume_id"];
+            let restore = json!({ "backup_id": backup, "volume_id": volume });
+            Ok(Answer::new(202, json!({ "restore": restore })))
+        }
         (_, ["qos-specs", rest @ ..]) => qos::specs(world, call, rest),
         (_, ["os-quota-sets", project]) if call.who.admin => {
             let quotas = &mut world.volumes.quotas;

@@ -1,0 +1,117 @@
+//! Finds the object that a lost cluster created for a resource, for `up --adopt`. Changes nothing.
+
+use anneal_provider::{Failure, Values, is_physical_name_of};
+use serde_json::Value;
+
+use super::Flow;
+use crate::mark::{KEY, Mark};
+use crate::row::{id, is_labelled};
+
+/// Properties that identify an object of a type without names.
+const IDENTIFYING: [&str; 5] = [
+    "floating_ip",
+    "floating_ip_address",
+    "id",
+    "port_id",
+    "security_group",
+];
+
+/// How a type's objects are found after their cluster is lost.
+pub(crate) enum Leftovers {
+    /// The properties identify the object. Holds its id, if it exists.
+    Identified(Option<String>),
+    /// The object is among these, if it exists.
+    Among(Vec<Value>),
+}
+
+/// How well an object is tied to a resource.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Evidence {
+    /// The object has the resource's name, or was created under the resource's generated name.
+    Name,
+    /// The object has no name, and its properties must match.
+    Properties,
+}
+
+impl Flow<'_> {
+    /// The id of the object that another cluster created for this resource, or of the object that
+    /// carries this instance's own tag because the cluster was restored from an older state.
+    ///
+    /// # Errors
+    /// If several objects qualify, or nothing proves that the only candidate belongs to the resource.
+    pub(crate) async fn find_leftover(
+        &self,
+        properties: &Values,
+    ) -> Result<Option<String>, Failure> {
+        let objects = match self.kind.leftovers(&self.call, properties).await? {
+            Leftovers::Identified(id) => return Ok(id),
+            Leftovers::Among(objects) => objects,
+        };
+        let ctx = self.call.ctx;
+        let is_own = |object: &&Value| self.owner(object) == Some(ctx.instance_id.as_str());
+        if let Some(own) = objects.iter().find(is_own) {
+            return Ok(Some(id(own)?.to_owned()));
+        }
+        let (mut named, mut similar) = (Vec::new(), Vec::new());
+        for object in &objects {
+            match self.evidence(object, properties) {
+                Some(Evidence::Name) => named.push(id(object)?),
+                Some(Evidence::Properties)
+                    if self.mismatches(object, properties).await?.is_empty() =>
+                {
+                    similar.push(id(object)?);
+                }
+                _ => {}
+            }
+        }
+        let is_declared = |name: &&str| properties.get(*name).is_some_and(|value| *value != "");
+        let is_proven = !named.is_empty() || IDENTIFYING.iter().any(is_declared);
+        let candidates = if named.is_empty() { similar } else { named };
+        match candidates[..] {
+            [] => Ok(None),
+            [only] if is_proven => Ok(Some(only.to_owned())),
+            _ => Err(Failure::refused(format!(
+                "cannot tell which object of a lost cluster belongs to this resource: {}. Name it with \
+                 `--import {resource}=ID`, or create a new one with `anneal resource resolve {} {resource} --absent`",
+                candidates.join(", "),
+                ctx.stack,
+                resource = ctx.resource,
+            ))),
+        }
+    }
+
+    /// The instance whose ownership tag is on the object. Images have the tag in a property.
+    fn owner<'o>(&self, object: &'o Value) -> Option<&'o str> {
+        let tagged = self.row().mark.instance_on(object);
+        tagged.or_else(|| object[KEY].as_str())
+    }
+
+    fn evidence(&self, object: &Value, properties: &Values) -> Option<Evidence> {
+        let (ctx, mark) = (self.call.ctx, self.row().mark);
+        let is_foreign = match self.owner(object) {
+            Some(owner) => ctx.is_of_another_cluster(owner),
+            None => mark.field().is_none() && !self.kind.has_own_mark(),
+        };
+        if !is_foreign {
+            return None;
+        }
+        if mark == Mark::Description && self.call.schema.property("name").is_none() {
+            let label = mark.without("description", &object["description"]);
+            let label = label.as_str().unwrap_or_default();
+            return match is_physical_name_of(ctx, label) {
+                true => Some(Evidence::Name),
+                false if is_labelled(self.row()) && !label.is_empty() => None,
+                false => Some(Evidence::Properties),
+            };
+        }
+        let name = object["name"].as_str().unwrap_or_default();
+        let declared = properties.get("name").and_then(Value::as_str);
+        let is_named = match declared.filter(|declared| !declared.is_empty()) {
+            Some(declared) if name == declared => true,
+            // The lost cluster may not have renamed the object yet.
+            Some(_) => mark == Mark::Name && is_physical_name_of(ctx, name),
+            None => is_physical_name_of(ctx, name),
+        };
+        is_named.then_some(Evidence::Name)
+    }
+}

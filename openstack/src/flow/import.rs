@@ -1,0 +1,217 @@
+//! Import of existing objects. The only write is the ownership tag.
+//!
+//! The declared properties become the baseline for later changes. A difference between the template
+//! and the object has one of three outcomes:
+//!
+//! * An immutable property: the import is refused.
+//! * A property in [`DISRUPTIVE`]: the object keeps its value until the template changes the property.
+//! * Any other property: the difference is recorded as drift, and follows the stack's drift policy.
+
+use std::collections::BTreeMap;
+
+use anneal_provider::{Failure, Found, Made, PropertyDifference, PropertyPath, Recorded, Values};
+use serde_json::{Value, json};
+
+use super::compare::{Mismatch, if_resolved};
+use super::{Flow, top};
+use crate::find::is_uuid;
+use crate::object::{Call, Kept, ResourceType};
+use crate::row::id;
+use crate::status::{Stage, look};
+
+/// Properties whose change interrupts a workload or cannot be undone.
+const DISRUPTIVE: &[(&str, &[&str])] = &[
+    ("OS::Nova::Server", &["flavor", "image", "networks"]),
+    ("OS::Cinder::Volume", &["size", "volume_type"]),
+    ("OS::Neutron::Port", &["fixed_ips", "no_fixed_ips"]),
+];
+
+/// The properties that differ from the template, by name.
+pub(super) type Mismatches = BTreeMap<String, Mismatch>;
+
+impl Flow<'_> {
+    /// Imports the object with this id, which may be in the format that Heat exports.
+    pub(crate) async fn import(&self, given: &str, properties: &Values) -> Result<Made, Failure> {
+        let object = self.import_target(given, properties).await?;
+        let object = object.ok_or_else(|| {
+            Failure::refused(format!(
+                "there is no {} {given} in {} that matches the template",
+                self.row().type_name,
+                self.call.cloud.place
+            ))
+        })?;
+        self.refuse_failed(&object)?;
+        let mut object = self.ready(object).await?;
+        let mismatches = self.mismatches(&object, properties).await?;
+        self.refuse_conflicts(&mismatches)?;
+        let kind = self.kind;
+        // A call without an assignment is a preview.
+        if self.call.ctx.fencing_token != 0 {
+            kind.write_mark(&self.call, &object).await?;
+            let tagged = look(&self.call, kind, id(&object)?).await?;
+            object = self.ready(tagged.unwrap_or(object)).await?;
+        }
+        kind.annotate_import(&self.call, &mut object, properties)
+            .await?;
+        let mut kept = Kept {
+            imported: true,
+            ..self.record(&object, properties, None)
+        };
+        self.report_mismatches(&mismatches, properties);
+        for (name, mismatch) in mismatches {
+            if !self.is_disruptive(&name) {
+                kept.seen.insert(name, mismatch.desired);
+            }
+        }
+        self.made_with(&object, kept).await
+    }
+
+    /// Reads an object by id alone, for an import preview or an `external_id`. A plan on the result
+    /// is a replacement exactly when [`import`](Self::import) would find a conflict.
+    pub(super) async fn inspect(
+        &self,
+        given: &str,
+        properties: &Values,
+    ) -> Result<Option<Found>, Failure> {
+        let object = match look(&self.call, self.kind, given).await {
+            Ok(Some(object)) => Some(object),
+            literal => match if_resolved(self.import_target(given, properties).await)? {
+                Some(Some(object)) => Some(object),
+                _ => literal?,
+            },
+        };
+        let Some(object) = object else {
+            return Ok(None);
+        };
+        let mut actual = properties.clone();
+        let mut differences = Vec::new();
+        for (name, Mismatch { desired, found }) in self.mismatches(&object, properties).await? {
+            actual.insert(name.clone(), json!({ "found": found }));
+            differences.push(PropertyDifference {
+                path: PropertyPath::property(&name),
+                desired,
+                found,
+            });
+        }
+        // A disruptive difference is accepted, whatever the server's update policies say.
+        for (name, value) in properties {
+            if self.is_disruptive(name) {
+                actual.insert(name.clone(), value.clone());
+            }
+        }
+        let kept = Kept {
+            made_of: Recorded::of(&actual),
+            ..self.half_made()
+        };
+        Ok(Some(Found {
+            made: self.made_with(&object, kept).await?,
+            as_aimed: false,
+            differences,
+        }))
+    }
+
+    async fn import_target(
+        &self,
+        given: &str,
+        properties: &Values,
+    ) -> Result<Option<Value>, Failure> {
+        match self.kind.import_id(&self.call, given, properties).await? {
+            Some(id) => look(&self.call, self.kind, &id).await,
+            None => Ok(None),
+        }
+    }
+
+    /// Compares every property of the type. Some properties also matter when they are not declared.
+    pub(super) async fn mismatches(
+        &self,
+        object: &Value,
+        properties: &Values,
+    ) -> Result<Mismatches, Failure> {
+        let mut mismatches = Mismatches::new();
+        for property in &self.call.schema.properties {
+            let name = &property.name;
+            let compared = self.kind.compare(&self.call, object, properties, name);
+            if let Some(mismatch) = if_resolved(compared.await)?.flatten() {
+                mismatches.insert(name.clone(), mismatch);
+            }
+        }
+        Ok(mismatches)
+    }
+
+    fn refuse_failed(&self, object: &Value) -> Result<(), Failure> {
+        let Some(status) = self.row().status else {
+            return Ok(());
+        };
+        let state = object[status.field].as_str().unwrap_or_default();
+        if self.stage(object) != Stage::Failed && !state.starts_with("error") {
+            return Ok(());
+        }
+        Err(Failure::refused(format!(
+            "its status is {state}. The object was left untouched: repair it or reset its state, then retry"
+        )))
+    }
+
+    fn refuse_conflicts(&self, mismatches: &Mismatches) -> Result<(), Failure> {
+        let conflicts = mismatches.iter().filter(|(name, _)| !self.in_place(name));
+        let conflicts: Vec<String> = conflicts
+            .map(|(name, it)| format!("`{name}` is {}, but declared as {}", it.found, it.desired))
+            .collect();
+        if conflicts.is_empty() {
+            return Ok(());
+        }
+        Err(Failure::refused(format!(
+            "{}. Only a replacement could change this: declare the object as it is",
+            conflicts.join("; ")
+        )))
+    }
+
+    fn is_disruptive(&self, property: &str) -> bool {
+        let type_name = self.row().type_name;
+        let mut types = DISRUPTIVE.iter();
+        types.any(|(name, properties)| *name == type_name && properties.contains(&property))
+    }
+
+    fn report_mismatches(&self, mismatches: &Mismatches, properties: &Values) {
+        // Defaults count as undeclared, so they never cause drift.
+        let declared = Recorded::of(properties).changed(self.call.schema, &Values::new());
+        let declared: Vec<String> = declared.iter().map(top).collect();
+        let (drift, retained): (Vec<&String>, Vec<&String>) = mismatches
+            .keys()
+            .partition(|name| declared.contains(name) && !self.is_disruptive(name));
+        for (names, outcome) in [
+            (drift, "treated as drift"),
+            (retained, "left unchanged until the template changes it"),
+        ] {
+            let names: Vec<&str> = names.into_iter().map(String::as_str).collect();
+            if !names.is_empty() {
+                let names = names.join(", ");
+                let remark = format!("differs from the template in {names}: {outcome}");
+                self.call.ctx.remark(&remark);
+            }
+        }
+        if properties.get("save_private_key") == Some(&Value::Bool(true)) {
+            let remark = "Nova does not store private keys, so `private_key` is empty";
+            self.call.ctx.remark(remark);
+        }
+    }
+}
+
+/// Resolves the import id of a type that links other objects, and is identified by its properties.
+///
+/// Heat spells these ids as `ROUTER:subnet_id=SUBNET`, as the id of one end, or as a database key that
+/// means nothing outside Heat. Every UUID in `given` must be a part of the declared link.
+pub(crate) async fn link_id<T: ResourceType + ?Sized>(
+    kind: &T,
+    call: &Call<'_>,
+    given: &str,
+    properties: &Values,
+) -> Result<Option<String>, Failure> {
+    let found = kind.find(call, Some(properties)).await?;
+    Ok(found.filter(|id| names_only(given, id)))
+}
+
+/// Whether every UUID in `given` also occurs in `id`.
+pub(crate) fn names_only(given: &str, id: &str) -> bool {
+    let mut uuids = given.split([':', '=']).filter(|part| is_uuid(part));
+    uuids.all(|uuid| id.contains(uuid))
+}

@@ -1,0 +1,94 @@
+//! Decides whether a changed property justifies a replacement, and forwards handover requests.
+
+use anneal_provider::{Failure, HandoverStep, Prior, Values};
+use serde_json::Value;
+
+use super::Flow;
+use super::compare::if_resolved;
+use crate::find::Named;
+use crate::object::Kept;
+use crate::row::{Takes, ids};
+
+/// Properties that the service cannot change, and for which Heat fails instead of replacing the
+/// object. Replacing a project or user would orphan everything that it owns.
+const UNCHANGEABLE: [(&str, &str); 4] = [
+    ("OS::Keystone::Group", "domain"),
+    ("OS::Keystone::Project", "domain"),
+    ("OS::Keystone::User", "domain"),
+    ("OS::Neutron::Trunk", "port"),
+];
+
+/// An object that is being replaced.
+pub(crate) struct Predecessor<'a> {
+    pub(crate) id: &'a str,
+    pub(crate) kept: &'a Kept,
+    /// The properties of its last create or update. Empty if they are unknown.
+    pub(crate) properties: &'a Values,
+    pub(crate) attributes: Option<&'a Values>,
+}
+
+impl Flow<'_> {
+    pub(super) fn is_unchangeable(&self, property: &str) -> bool {
+        UNCHANGEABLE.contains(&(self.row().type_name, property))
+    }
+
+    pub(super) fn refuse_unchangeable(&self, changed: &[String]) -> Result<(), Failure> {
+        match changed.iter().find(|name| self.is_unchangeable(name)) {
+            None => Ok(()),
+            Some(name) => Err(Failure::refused(format!(
+                "`{name}` cannot be changed. Restore its previous value, or declare a new resource \
+                 under another name"
+            ))),
+        }
+    }
+
+    /// Whether two values of a property refer to the same objects, by name or by id. This covers
+    /// references that the object does not report, such as the image of a volume.
+    pub(super) async fn is_same_reference(
+        &self,
+        name: &str,
+        before: &Value,
+        after: &Value,
+    ) -> Result<bool, Failure> {
+        let before = if_resolved(self.resolved(name, before).await)?;
+        Ok(before.is_some() && before == if_resolved(self.resolved(name, after).await)?)
+    }
+
+    async fn resolved(&self, name: &str, value: &Value) -> Result<Value, Failure> {
+        let mut fields = self.row().fields.iter();
+        let field = fields.find(|field| field.property == name);
+        if let Some(Takes::IdOf(named)) = field.map(|field| field.takes) {
+            return ids(&self.call, named, value).await;
+        }
+        let mut value = value.clone();
+        if let ("block_device_mapping_v2", Value::Array(disks)) = (name, &mut value) {
+            for disk in disks {
+                if let Some(image) = disk.get_mut("image") {
+                    *image = ids(&self.call, Named::Image, image).await?;
+                }
+            }
+        }
+        Ok(value)
+    }
+
+    /// Carries out a handover step on the object that is being replaced.
+    pub(crate) async fn hand_over(
+        &self,
+        prior: Prior<'_>,
+        step: HandoverStep<'_>,
+    ) -> Result<(), Failure> {
+        // An object in another project or region is not found, and holds nothing that is needed here.
+        let (Some(id), Some(mut kept)) = (prior.physical_id, Kept::of(prior.private)) else {
+            return Ok(());
+        };
+        kept.previous = prior.properties.cloned();
+        let unknown = Values::new();
+        let predecessor = Predecessor {
+            id,
+            kept: &kept,
+            properties: prior.properties.unwrap_or(&unknown),
+            attributes: prior.attributes,
+        };
+        self.kind.hand_over(&self.call, &predecessor, step).await
+    }
+}

@@ -1,0 +1,134 @@
+//! Import of a server: compares it with the template, and records which interfaces are declared.
+
+use anneal_provider::{Failure, Values};
+use serde_json::{Value, json};
+
+use super::block_device::declared_volumes;
+use super::interfaces::{DECLARED, interfaces};
+use super::networks::{PORTS, has_own_port};
+use super::selector::{Matching, selectors};
+use super::server::{Server, metadata};
+use crate::cloud::Service;
+use crate::exchange::Ask;
+use crate::find::Named;
+use crate::flow::compare::{Compared, Mismatch, by_fields, if_resolved, mismatch, missing};
+use crate::mark::Mark;
+use crate::object::{Call, Kept};
+use crate::row::{id, ids, texts};
+
+/// The key in [`Kept::own`] of the imported implicit ports: the `port_extra_properties` by port id.
+/// The first change of `networks` tags these ports and drops the key.
+pub(super) const PORTS_KEY: &str = "imported_ports";
+
+/// Carries the value of [`PORTS_KEY`] in the server object until it is persisted.
+pub(super) const PORTS_NOTE: &str = "anneal:imported_ports";
+
+/// Compares one property of a server.
+pub(super) async fn compare(
+    call: &Call<'_>,
+    server: &Value,
+    properties: &Values,
+    name: &str,
+) -> Compared {
+    let Some(declared) = properties.get(name).filter(|value| **value != "") else {
+        return Ok(None);
+    };
+    Ok(match name {
+        "flavor" | "image" => {
+            let named = if name == "flavor" {
+                Named::Flavor
+            } else {
+                Named::Image
+            };
+            mismatch(
+                name,
+                &ids(call, named, declared).await?,
+                &server[name]["id"],
+            )
+        }
+        "metadata" => {
+            let desired = Mark::Metadata.without(name, &metadata(call, properties, None));
+            mismatch(name, &desired, &server[name])
+        }
+        "networks" => {
+            let selectors = selectors(call, properties).await?;
+            let mut matching = Matching::new(&selectors, interfaces(call, id(server)?).await?);
+            matching.assign(|_, _| true);
+            let is_incomplete = matching.open().next().is_some();
+            is_incomplete.then(|| Mismatch {
+                desired: declared.clone(),
+                found: super::addresses::seen(server),
+            })
+        }
+        "tags" => {
+            let request = Ask::get(Service::Compute, format!("servers/{}/tags", id(server)?));
+            let response = call.done(request.at(super::server::TAGS)).await?;
+            missing(&texts(Some(declared)), &texts(response.get("tags")))
+        }
+        "block_device_mapping" | "block_device_mapping_v2" => {
+            let only = Values::from_iter([(name.to_owned(), declared.clone())]);
+            let wanted = declared_volumes(call, &only).await?.into_keys().collect();
+            let attached = super::block_device::attached_volumes(server);
+            attached.and_then(|attached| missing(&wanted, &attached))
+        }
+        // The cloud may force a config drive.
+        "config_drive" => None,
+        _ => by_fields(&Server, call, server, properties, name).await?,
+    })
+}
+
+/// Notes the interfaces that the template declares, and the implicit ports behind them. All other
+/// interfaces count as added by the operator, and are never detached.
+pub(super) async fn annotate(
+    call: &Call<'_>,
+    server: &mut Value,
+    properties: &Values,
+) -> Result<(), Failure> {
+    let selectors = if_resolved(selectors(call, properties).await)?.unwrap_or_default();
+    let mut matching = Matching::new(&selectors, interfaces(call, id(server)?).await?);
+    matching.assign(|_, _| true);
+    let (mut declared, mut ports) = (Vec::new(), Values::new());
+    for (selector, interface) in matching.pairs() {
+        declared.push(interface["mac_addr"].clone());
+        if let Some(port) = interface["port_id"].as_str()
+            && has_own_port(&selector.entry)
+        {
+            let extra = selector.entry.get("port_extra_properties").cloned();
+            ports.insert(port.to_owned(), extra.unwrap_or_else(|| json!({})));
+        }
+    }
+    server[DECLARED] = declared.into();
+    if !ports.is_empty() {
+        server[PORTS_NOTE] = ports.into();
+    }
+    Ok(())
+}
+
+/// The imported implicit ports that still exist, except those that another resource has claimed.
+pub(super) async fn imported_ports(call: &Call<'_>, kept: &Kept) -> Result<Vec<Value>, Failure> {
+    let is_claimed = |port: &Value| {
+        let owner = Mark::Description.instance_on(port);
+        owner.is_some_and(|it| it != call.ctx.instance_id && !call.ctx.is_of_another_cluster(it))
+    };
+    let mut ports = Vec::new();
+    for port in kept.own[PORTS_KEY]
+        .as_object()
+        .into_iter()
+        .flat_map(Values::keys)
+    {
+        let port = call.cloud.look(&PORTS, port).await?;
+        ports.extend(port.filter(|port| !is_claimed(port)));
+    }
+    Ok(ports)
+}
+
+/// Deletes the imported implicit ports of a deleted server, unless another device uses them by now.
+pub(super) async fn delete_ports(call: &Call<'_>, kept: &Kept) -> Result<(), Failure> {
+    for port in imported_ports(call, kept).await? {
+        if port["device_id"] == "" {
+            let request = Ask::delete(Service::Network, PORTS.of(id(&port)?));
+            call.cloud.ask(call.ctx, request).await?.found()?;
+        }
+    }
+    Ok(())
+}

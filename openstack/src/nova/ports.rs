@@ -1,0 +1,220 @@
+//! Updates a server's implicit ports in place when their entries in `networks` change.
+//!
+//! `networks.rs` finds an implicit port by a name that is derived from its whole entry. This module
+//! runs first: it applies the new `port_extra_properties` to the existing port and renames it, so the
+//! port keeps its id and addresses.
+
+use anneal_provider::{Failure, Values};
+use serde_json::{Value, json};
+
+use super::import::imported_ports;
+use super::interfaces::{detach, interfaces};
+use super::networks::{NETWORKS, PORTS, declared, has_own_port, own_ports, port_name};
+use super::selector::{Matching, Selector, selectors};
+use crate::cloud::Service;
+use crate::exchange::Ask;
+use crate::find::Named;
+use crate::flow::compare::satisfies;
+use crate::mark;
+use crate::neutron::port_body;
+use crate::object::{Call, Kept};
+use crate::row::{id, ids};
+
+const EXTRA: &str = "port_extra_properties";
+
+/// The ports that are deleted together with their interfaces: tagged ones, and imported ones.
+pub(super) async fn implicit_ports(call: &Call<'_>, kept: &Kept) -> Result<Vec<Value>, Failure> {
+    let mut ports = own_ports(call).await?;
+    for port in imported_ports(call, kept).await? {
+        if !ports.iter().any(|known| known["id"] == port["id"]) {
+            ports.push(port);
+        }
+    }
+    Ok(ports)
+}
+
+/// The name of each entry's implicit port. `None`: the entry names a port, or Nova creates it.
+fn port_names(call: &Call<'_>, entries: &[Values]) -> Vec<Option<String>> {
+    let name = |(index, entry): (usize, &Values)| {
+        let equal = entries[..index].iter().filter(|other| *other == entry);
+        has_own_port(entry).then(|| port_name(call, entry, equal.count()))
+    };
+    entries.iter().enumerate().map(name).collect()
+}
+
+/// The server's ports and entries before the change.
+struct Previous<'a> {
+    kept: &'a Kept,
+    implicit: Vec<Value>,
+    entries: Vec<Values>,
+    names: Vec<Option<String>>,
+}
+
+impl Previous<'_> {
+    /// The implicit port behind an interface, unless Nova created that port.
+    fn port(&self, interface: &Value) -> Option<&Value> {
+        let mut ports = self.implicit.iter();
+        let port = ports.find(|port| port["id"] == interface["port_id"])?;
+        (port["name"] != "" || self.imported(port).is_some()).then_some(port)
+    }
+
+    fn is_named(&self, interface: &Value, name: Option<&String>) -> bool {
+        let names = self.port(interface).zip(name);
+        names.is_some_and(|(port, name)| port["name"] == *name)
+    }
+
+    fn imported(&self, port: &Value) -> Option<&Value> {
+        self.kept.own[super::import::PORTS_KEY].get(port["id"].as_str()?)
+    }
+
+    /// Whether Nova created the interface's port for one of the previous entries.
+    fn is_created_by_nova(&self, interface: &Value, explicit: &[Value]) -> bool {
+        let declared = self.kept.own["interfaces"].as_array();
+        self.kept.previous.is_some()
+            && declared.is_some_and(|macs| macs.contains(&interface["mac_addr"]))
+            && !explicit.contains(&interface["port_id"])
+    }
+
+    /// The `port_extra_properties` that were applied to an implicit port.
+    fn extra(&self, port: &Value) -> Value {
+        let is_its = |name: &Option<String>| name.as_deref() == port["name"].as_str();
+        match (self.names.iter().position(is_its), self.imported(port)) {
+            (Some(index), _) => self.entries[index].get(EXTRA).cloned().unwrap_or_default(),
+            (None, Some(extra)) => extra.clone(),
+            // Unknown: assume the properties whose removal matters most.
+            (None, None) => json!({ "allowed_address_pairs": [], "qos_policy": "" }),
+        }
+    }
+}
+
+/// Applies changed entries to the ports that already serve them, and frees the addresses of ports
+/// that cannot be kept.
+pub(super) async fn update(
+    call: &Call<'_>,
+    server: &str,
+    properties: &Values,
+    kept: &Kept,
+) -> Result<(), Failure> {
+    let selectors = selectors(call, properties).await?;
+    let entries: Vec<Values> = selectors.iter().map(|it| it.entry.clone()).collect();
+    let names = port_names(call, &entries);
+    let old_entries = kept.previous.as_ref().map(declared).unwrap_or_default();
+    let previous = Previous {
+        kept,
+        implicit: implicit_ports(call, kept).await?,
+        names: port_names(call, &old_entries),
+        entries: old_entries,
+    };
+    let attached = interfaces(call, server).await?;
+    let explicit = explicit_ports(call, &previous.entries, &attached).await?;
+    let is_implicit =
+        |it: &Value| previous.port(it).is_some() || previous.is_created_by_nova(it, &explicit);
+
+    let mut matching = Matching::new(&selectors, attached);
+    // Unchanged entries keep their interfaces.
+    matching.assign(|index, it| match &names[index] {
+        Some(name) => previous.is_named(it, Some(name)),
+        None if !selectors[index].port.is_null() => true,
+        None => previous.port(it).is_none() && previous.entries.contains(&entries[index]),
+    });
+    // A changed entry prefers the port of the entry that had the same position.
+    matching.assign(|index, it| {
+        previous.is_named(it, previous.names.get(index).and_then(Option::as_ref))
+    });
+    matching.assign(|_, it| is_implicit(it));
+
+    for (index, interface) in matching.assigned.iter().enumerate() {
+        let (selector, name) = (&selectors[index], names[index].as_ref());
+        let Some(interface) = interface.as_ref().filter(|_| selector.port.is_null()) else {
+            continue;
+        };
+        let port = previous.port(interface);
+        if previous.is_named(interface, name) || (name.is_none() && port.is_none()) {
+            continue;
+        }
+        let old_extra = port.map(|port| previous.extra(port)).unwrap_or_default();
+        let port_id = interface["port_id"].as_str().unwrap_or_default();
+        if let Some(port) = call.cloud.look(&PORTS, port_id).await? {
+            let mut body = changed_fields(call, &port, selector, &old_extra, properties).await?;
+            body.insert("name".to_owned(), name.cloned().unwrap_or_default().into());
+            body.insert("description".to_owned(), mark::text(call.ctx).into());
+            let body = json!({ "port": body });
+            let request = Ask::put(Service::Network, PORTS.of(id(&port)?), &body);
+            call.done(request).await?;
+        }
+    }
+    let is_in_the_way =
+        |it: &&Value| is_implicit(it) && matching.open().any(|open| open.is_blocked_by(it));
+    let blocking: Vec<Value> = matching
+        .unassigned
+        .iter()
+        .filter(is_in_the_way)
+        .cloned()
+        .collect();
+    detach(call, server, &blocking, &previous.implicit).await
+}
+
+/// The ids of the ports that these entries name. If a name no longer resolves, any attached port may
+/// have been meant.
+async fn explicit_ports(
+    call: &Call<'_>,
+    entries: &[Values],
+    attached: &[Value],
+) -> Result<Vec<Value>, Failure> {
+    let mut explicit = Vec::new();
+    for port in entries.iter().filter_map(|entry| entry.get("port")) {
+        match crate::flow::compare::if_resolved(ids(call, Named::Port, port).await)? {
+            Some(id) => explicit.push(id),
+            None => explicit.extend(attached.iter().map(|it| it["port_id"].clone())),
+        }
+    }
+    Ok(explicit)
+}
+
+/// The fields in which a port differs from its entry. Removed properties return to their defaults.
+async fn changed_fields(
+    call: &Call<'_>,
+    port: &Value,
+    selector: &Selector,
+    old_extra: &Value,
+    properties: &Values,
+) -> Result<Values, Failure> {
+    const SECURITY: &str = "port_security_enabled";
+    let extra = selector.entry.get(EXTRA).and_then(Value::as_object);
+    let mut body = port_body(call, &extra.cloned().unwrap_or_default(), None).await?;
+    body.remove("mac_address");
+    if selector.entry.contains_key("subnet") || selector.entry.contains_key("fixed_ip") {
+        body.remove("fixed_ips");
+    }
+    let network = port["network_id"].as_str().unwrap_or_default();
+    let network = call.cloud.recall(&NETWORKS, network).await?;
+    let is_secured = network.is_none_or(|network| network[SECURITY] != false);
+    for (property, field, default) in [
+        ("admin_state_up", "admin_state_up", json!(true)),
+        ("allowed_address_pairs", "allowed_address_pairs", json!([])),
+        ("qos_policy", "qos_policy_id", Value::Null),
+        (SECURITY, SECURITY, json!(is_secured)),
+    ] {
+        if old_extra.get(property).is_some() {
+            body.entry(field).or_insert(default);
+        }
+    }
+    // Neutron rejects some fields on a bound port even if their value stays the same.
+    body.retain(|field, value| match port.get(field) {
+        Some(found) if field == "fixed_ips" => *found != *value,
+        Some(found) => !satisfies(field, value, found),
+        None => !value.is_null(),
+    });
+    // A port has security groups exactly when it has port security.
+    if let Some(is_enabled) = body.get(SECURITY).and_then(Value::as_bool) {
+        let declared = properties.get("security_groups");
+        let groups = match declared.filter(|groups| **groups != json!([])) {
+            _ if !is_enabled => json!([]),
+            Some(groups) => groups.clone(),
+            None => json!(["default"]),
+        };
+        let groups = ids(call, Named::SecurityGroup, &groups).await?;
+        body.insert("security_groups".to_owned(), groups);
+    }
+    Ok(body)
+}

@@ -1,0 +1,138 @@
+//! Matches the entries of a server's `networks` with its interfaces, without creating any port.
+
+use anneal_provider::{Failure, Values};
+use serde_json::Value;
+
+use super::networks::declared;
+use crate::find::Named;
+use crate::flow::compare::satisfies;
+use crate::object::Call;
+use crate::row::ids;
+
+/// One entry of `networks`, with names resolved to ids. Null stands for "any".
+pub(super) struct Selector {
+    pub(super) entry: Values,
+    pub(super) port: Value,
+    network: Value,
+    subnet: Value,
+    fixed_ip: Value,
+    mac_address: Value,
+}
+
+/// The selectors of all entries, except `allocate_network`.
+pub(super) async fn selectors(
+    call: &Call<'_>,
+    properties: &Values,
+) -> Result<Vec<Selector>, Failure> {
+    let mut selectors = Vec::new();
+    for entry in declared(properties) {
+        if entry.contains_key("allocate_network") {
+            continue;
+        }
+        let get = |key: &str| entry.get(key).cloned().unwrap_or_default();
+        let mac_address = get("port_extra_properties")["mac_address"].clone();
+        selectors.push(Selector {
+            port: ids(call, Named::Port, &get("port")).await?,
+            network: ids(call, Named::Network, &get("network")).await?,
+            subnet: ids(call, Named::Subnet, &get("subnet")).await?,
+            fixed_ip: get("fixed_ip"),
+            mac_address: if mac_address == "" {
+                Value::Null
+            } else {
+                mac_address
+            },
+            entry,
+        });
+    }
+    Ok(selectors)
+}
+
+fn has_address(interface: &Value, key: &str, value: &Value) -> bool {
+    let mut addresses = interface["fixed_ips"].as_array().into_iter().flatten();
+    addresses.any(|address| satisfies(key, value, &address[key]))
+}
+
+impl Selector {
+    fn is_on_network(&self, interface: &Value) -> bool {
+        (self.network.is_null() || interface["net_id"] == self.network)
+            && (self.subnet.is_null() || has_address(interface, "subnet_id", &self.subnet))
+    }
+
+    fn has_mac_address(&self, interface: &Value) -> bool {
+        satisfies("mac_address", &self.mac_address, &interface["mac_addr"])
+    }
+
+    /// Whether the interface can serve this entry.
+    pub(super) fn fits(&self, interface: &Value) -> bool {
+        if !self.port.is_null() {
+            return interface["port_id"] == self.port;
+        }
+        self.is_on_network(interface)
+            && (self.fixed_ip.is_null() || has_address(interface, "ip_address", &self.fixed_ip))
+            && (self.mac_address.is_null() || self.has_mac_address(interface))
+    }
+
+    /// Whether the entry names a port or an address that only one interface can have.
+    pub(super) fn is_exclusive(&self) -> bool {
+        !(self.port.is_null() && self.fixed_ip.is_null() && self.mac_address.is_null())
+    }
+
+    /// Whether the interface holds the port or an address that this entry names.
+    pub(super) fn is_blocked_by(&self, interface: &Value) -> bool {
+        if !self.port.is_null() {
+            return interface["port_id"] == self.port;
+        }
+        self.is_on_network(interface)
+            && ((!self.fixed_ip.is_null() && has_address(interface, "ip_address", &self.fixed_ip))
+                || (!self.mac_address.is_null() && self.has_mac_address(interface)))
+    }
+}
+
+/// A matching of entries and interfaces, built in several passes.
+pub(super) struct Matching<'a> {
+    selectors: &'a [Selector],
+    /// The interface of each selector.
+    pub(super) assigned: Vec<Option<Value>>,
+    /// The interfaces that no selector has.
+    pub(super) unassigned: Vec<Value>,
+}
+
+impl<'a> Matching<'a> {
+    pub(super) fn new(selectors: &'a [Selector], interfaces: Vec<Value>) -> Self {
+        Self {
+            selectors,
+            assigned: vec![None; selectors.len()],
+            unassigned: interfaces,
+        }
+    }
+
+    /// Gives each open selector the first interface that fits and that `accepts(index, interface)`
+    /// allows. Specific selectors choose first.
+    pub(super) fn assign(&mut self, accepts: impl Fn(usize, &Value) -> bool) {
+        let mut order: Vec<usize> = (0..self.selectors.len()).collect();
+        order.sort_by_key(|index| {
+            let selector = &self.selectors[*index];
+            (!selector.is_exclusive(), selector.subnet.is_null())
+        });
+        for index in order {
+            let fits = |it: &Value| self.selectors[index].fits(it) && accepts(index, it);
+            if self.assigned[index].is_none()
+                && let Some(position) = self.unassigned.iter().position(fits)
+            {
+                self.assigned[index] = Some(self.unassigned.remove(position));
+            }
+        }
+    }
+
+    /// The selectors that have an interface, with that interface.
+    pub(super) fn pairs(&self) -> impl Iterator<Item = (&Selector, &Value)> {
+        let all = self.selectors.iter().zip(&self.assigned);
+        all.filter_map(|(selector, interface)| Some((selector, interface.as_ref()?)))
+    }
+
+    /// The selectors that have no interface.
+    pub(super) fn open(&self) -> impl Iterator<Item = &Selector> {
+        let all = self.selectors.iter().zip(&self.assigned);
+        all.filter_map(|(selector, interface)| interface.is_none().then_some(selector))
+    }
+}

@@ -1,0 +1,180 @@
+//! Drives one resource through the provider the way an engine does, with its previous properties.
+
+use anneal_provider::{
+    Applied, ApplyRequest, CallContext, Failure, HandoverRequest, HandoverStep, ImportRequest,
+    LookUpRequest, Made, PlanRequest, PlannedAction, Prior, Provider, ReadRequest, Values,
+};
+use serde_json::Value;
+
+use super::{Cloud, done, found, prior, values};
+
+/// An instance of a resource, with the state that an engine would persist.
+pub(crate) struct Resource<'a> {
+    cloud: &'a Cloud,
+    ctx: CallContext,
+    pub(crate) type_name: &'static str,
+    pub(crate) declared: Value,
+    applied: Option<Values>,
+    pub(crate) made: Made,
+}
+
+impl<'a> Resource<'a> {
+    pub(crate) async fn create(
+        cloud: &'a Cloud,
+        name: &str,
+        type_name: &'static str,
+        declared: Value,
+    ) -> Self {
+        Self {
+            made: cloud.create(name, type_name, &declared).await,
+            ctx: cloud.call(name),
+            applied: Some(values(&declared)),
+            cloud,
+            type_name,
+            declared,
+        }
+    }
+
+    /// The same resource in another cluster, which knows nothing of the object yet.
+    pub(crate) fn in_new_cluster(&self) -> Self {
+        let mut ctx = self.ctx.clone();
+        ctx.instance_id = format!("new{}", ctx.instance_id);
+        Self {
+            cloud: self.cloud,
+            ctx,
+            type_name: self.type_name,
+            declared: self.declared.clone(),
+            applied: None,
+            made: Made::default(),
+        }
+    }
+
+    pub(crate) fn renamed(mut self, name: &str) -> Self {
+        self.ctx.resource = name.into();
+        self
+    }
+
+    pub(crate) fn id(&self) -> String {
+        self.made.physical_id.clone()
+    }
+
+    fn prior(&self) -> Prior<'_> {
+        Prior {
+            properties: self.applied.as_ref(),
+            ..prior(&self.made)
+        }
+    }
+
+    pub(crate) async fn try_import(&mut self, id: &str) -> Result<(), Failure> {
+        let request = ImportRequest {
+            type_name: self.type_name,
+            physical_id: id,
+            properties: &values(&self.declared),
+            private: &[],
+        };
+        self.made = self.cloud.provider.import(&self.ctx, request).await?;
+        Ok(())
+    }
+
+    /// Imports, checks that the plan is empty, and runs the update that follows every import.
+    pub(crate) async fn import(&mut self, id: &str) {
+        let type_name = self.type_name;
+        let imported = self.try_import(id).await;
+        imported.unwrap_or_else(|failure| panic!("{type_name} {id}: {failure}"));
+        assert_eq!(self.plan().await, PlannedAction::Nothing, "{type_name}");
+        self.update().await;
+    }
+
+    pub(crate) async fn plan(&self) -> PlannedAction {
+        let request = PlanRequest {
+            type_name: self.type_name,
+            prior: Some(self.prior()),
+            properties: &values(&self.declared),
+            unknown: &[],
+            config: &self.ctx.config,
+        };
+        let plan = self.cloud.provider.plan(request).await;
+        plan.expect("a plan").action
+    }
+
+    pub(crate) async fn try_update(&self) -> Result<Applied, Failure> {
+        let request = ApplyRequest::Update {
+            type_name: self.type_name,
+            prior: self.prior(),
+            properties: &values(&self.declared),
+            heard: None,
+        };
+        self.cloud.provider.apply(&self.ctx, request).await
+    }
+
+    /// Applies `declared` in place.
+    pub(crate) async fn update(&mut self) {
+        let updated = self.try_update().await;
+        let made = done(updated.unwrap_or_else(|failure| panic!("{}: {failure}", self.type_name)));
+        assert_eq!(made.physical_id, self.made.physical_id);
+        self.made = made;
+        self.applied = Some(values(&self.declared));
+    }
+
+    pub(crate) async fn leftover(&self) -> Result<Option<String>, Failure> {
+        let request = LookUpRequest {
+            type_name: self.type_name,
+            properties: Some(&values(&self.declared)),
+        };
+        let provider = &self.cloud.provider;
+        provider.left_by_another_cluster(&self.ctx, request).await
+    }
+
+    async fn read(&self) -> anneal_provider::Found {
+        let request = ReadRequest {
+            type_name: self.type_name,
+            prior: self.prior(),
+            aim: None,
+        };
+        let observed = self.cloud.provider.read(&self.ctx, request).await;
+        found(observed.unwrap_or_else(|failure| panic!("{}: {failure}", self.type_name)))
+    }
+
+    /// The names of the properties that have drifted.
+    pub(crate) async fn drift(&self) -> Vec<String> {
+        let differences = self.read().await.differences;
+        differences.iter().map(|it| it.path.to_string()).collect()
+    }
+
+    /// The current value of an attribute.
+    pub(crate) async fn attribute(&self, name: &str) -> Value {
+        self.read().await.made.attributes[name].clone()
+    }
+
+    pub(crate) async fn hand_over(&self, step: HandoverStep<'_>) -> Result<(), Failure> {
+        let request = HandoverRequest {
+            type_name: self.type_name,
+            predecessor: self.prior(),
+            step,
+        };
+        self.cloud.provider.hand_over(&self.ctx, request).await
+    }
+
+    pub(crate) async fn delete(self) {
+        let request = ApplyRequest::Delete {
+            type_name: self.type_name,
+            prior: self.prior(),
+            half_made: false,
+        };
+        let deleted = self.cloud.provider.apply(&self.ctx, request).await;
+        assert_eq!(deleted, Ok(Applied::Deleted), "{}", self.type_name);
+    }
+}
+
+/// The requests that changed the fake cloud while `action` ran, as `METHOD path body`. Always empty
+/// on a real cloud.
+pub(crate) async fn writes_during(cloud: &Cloud, action: impl Future<Output = ()>) -> Vec<String> {
+    let journal = || cloud.stand_in.iter().flat_map(|it| it.journal());
+    let before = journal().count();
+    action.await;
+    journal()
+        .skip(before)
+        .filter(|it| it.method != "GET" && !it.path.ends_with("/auth/tokens"))
+        .map(|it| format!("{} {} {}", it.method, it.path, it.body))
+        .collect()
+}

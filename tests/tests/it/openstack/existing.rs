@@ -1,0 +1,228 @@
+//! Whole stacks whose objects must survive an import, a lost cluster, or a failed replacement.
+
+use std::fs;
+
+use anneal_tests::{Anneal, Cluster, openstack::OpenStack};
+use axum::http::Method;
+use openstack_sdk::types::ServiceType;
+use serde_json::{Value, json};
+
+use super::{WAIT, objects_of};
+
+/// One stack in a cluster of its own.
+struct Stack {
+    cluster: Cluster,
+    anneal: Anneal,
+    name: String,
+}
+
+impl Stack {
+    fn new(cloud: &OpenStack, name: &str) -> Self {
+        let cluster = Cluster::start_with(cloud.variables.clone(), 1, &[]);
+        Self {
+            anneal: cluster.anneal(),
+            cluster,
+            name: format!("{name}-{}", std::process::id()),
+        }
+    }
+
+    /// Runs `up`, and returns whether it succeeded and what it printed.
+    fn up(&self, resources: &Value, flags: &[&str]) -> (bool, String) {
+        let template = json!({ "heat_template_version": "2021-04-16", "resources": resources });
+        fs::write(self.cluster.dir().join("s.json"), template.to_string()).expect("a template");
+        let up = [
+            "up",
+            &self.name,
+            "-f",
+            "s.json",
+            "--observe-interval=0",
+            WAIT,
+        ];
+        let ran = self.anneal.run(&[&up[..], flags].concat());
+        (ran.code == 0, format!("{}{}", ran.out, ran.err))
+    }
+
+    fn converge(&self, resources: &Value, flags: &[&str]) {
+        let (succeeded, output) = self.up(resources, flags);
+        assert!(succeeded, "{output}");
+    }
+
+    fn id(&self, resource: &str) -> String {
+        let shown = self
+            .anneal
+            .json(&["resource", "show", &self.name, resource]);
+        let shown = shown.expect("the resource");
+        let id = shown["physical_id"].as_str();
+        id.unwrap_or_else(|| panic!("no id: {shown}")).to_owned()
+    }
+
+    async fn delete(self, cloud: &OpenStack) {
+        self.anneal.ok(&["stack", "delete", &self.name, WAIT]);
+        assert_eq!(objects_of(cloud, &[&self.name]).await, [""; 0]);
+    }
+}
+
+fn resource(kind: &str, properties: Value) -> Value {
+    json!({ "type": format!("OS::{kind}"), "properties": properties })
+}
+
+fn reference(name: &str) -> Value {
+    json!({ "get_resource": name })
+}
+
+fn server_with_port() -> Value {
+    let vm = json!({ "image": "tiny", "flavor": "m1.nano", "user_data": "one", "networks": [{ "port": reference("port") }] });
+    json!({
+        "port": resource("Neutron::Port", json!({ "network": "private" })),
+        "vm": resource("Nova::Server", vm),
+    })
+}
+
+async fn get(cloud: &OpenStack, service: ServiceType, path: String) -> Value {
+    let response = cloud.ask(Method::GET, &service, &path, Value::Null).await;
+    response.expect("the object exists")
+}
+
+async fn device_of(cloud: &OpenStack, port: &str) -> Value {
+    get(cloud, ServiceType::Network, format!("ports/{port}")).await["port"]["device_id"].take()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rollback_returns_the_port_to_the_old_server() {
+    let cloud = OpenStack::for_tests().await.expect("a cloud");
+    let stack = Stack::new(&cloud, "handover");
+    let mut resources = server_with_port();
+    stack.converge(&resources, &[]);
+    let (old, port) = (stack.id("vm"), stack.id("port"));
+
+    // Nova rejects the successor after the port was detached.
+    resources["vm"]["properties"]["user_data"] = json!("two");
+    let mut rejected = resources.clone();
+    rejected["vm"]["properties"]["availability_zone"] = json!("nowhere");
+    let (succeeded, output) = stack.up(&rejected, &["--on-failure=rollback"]);
+    assert!(!succeeded, "{output}");
+    assert_eq!(device_of(&cloud, &port).await, old, "{output}");
+    stack.converge(&server_with_port(), &[]);
+    assert_eq!(stack.id("vm"), old);
+
+    // The successor boots, and a resource that depends on the server fails.
+    let watcher = |fail: bool| json!({ "type": "OS::Heat::TestResource", "properties": { "value": reference("vm"), "fail": fail } });
+    let (mut working, mut failing) = (server_with_port(), resources.clone());
+    (working["watcher"], failing["watcher"]) = (watcher(false), watcher(true));
+    stack.converge(&working, &[]);
+    let (succeeded, output) = stack.up(&failing, &["--on-failure=rollback"]);
+    assert!(!succeeded, "{output}");
+    stack.converge(&working, &["--no-look"]);
+    assert_eq!(stack.id("vm"), old, "{output}");
+    assert_eq!(device_of(&cloud, &port).await, old, "{output}");
+
+    stack.converge(&resources, &[]);
+    assert_ne!(stack.id("vm"), old);
+    assert_eq!(device_of(&cloud, &port).await, stack.id("vm"));
+    stack.delete(&cloud).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_old_server_gets_its_port_back_when_the_successor_ends_in_error() {
+    let cloud = OpenStack::stand_in().await.expect("a cloud");
+    let stack = Stack::new(&cloud, "no-host");
+    let mut resources = server_with_port();
+    stack.converge(&resources, &[]);
+    let (old, port) = (stack.id("vm"), stack.id("port"));
+    cloud.stand_in.as_ref().expect("a fake").fail_servers(".");
+    resources["vm"]["properties"]["user_data"] = json!("two");
+    let (succeeded, output) = stack.up(&resources, &["--on-failure=rollback"]);
+    assert!(!succeeded, "{output}");
+    stack.converge(&server_with_port(), &["--no-look"]);
+    assert_eq!(stack.id("vm"), old);
+    assert_eq!(device_of(&cloud, &port).await, old);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_boot_volume_is_never_deleted_by_a_replacement() {
+    let cloud = OpenStack::for_tests().await.expect("a cloud");
+    let stack = Stack::new(&cloud, "boot");
+    let disk = json!({ "volume_id": reference("root"), "delete_on_termination": true });
+    let vm = json!({ "flavor": "m1.nano", "networks": [{ "network": "private" }], "block_device_mapping_v2": [disk] });
+    let mut resources = json!({
+        "root": resource("Cinder::Volume", json!({ "size": 1, "image": "tiny" })),
+        "vm": resource("Nova::Server", vm),
+    });
+    stack.converge(&resources, &[]);
+    let (old, root) = (stack.id("vm"), stack.id("root"));
+    let server_of_root = async || {
+        let volume = get(&cloud, ServiceType::BlockStorage, format!("volumes/{root}")).await;
+        volume["volume"]["attachments"][0]["server_id"].clone()
+    };
+
+    resources["vm"]["properties"]["user_data"] = json!("changed");
+    let (succeeded, output) = stack.up(&resources, &[]);
+    assert!(!succeeded && output.contains("delete_first"), "{output}");
+    assert_eq!(server_of_root().await, old);
+
+    resources["vm"]["replacement_policy"] = json!("delete_first");
+    stack.converge(&resources, &[]);
+    assert_ne!(stack.id("vm"), old);
+    assert_eq!(server_of_root().await, stack.id("vm"));
+    stack.delete(&cloud).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn up_adopt_recovers_a_whole_stack_after_a_lost_cluster() {
+    let cloud = OpenStack::for_tests().await.expect("a cloud");
+    let lost = Stack::new(&cloud, "adopt");
+    let vm = json!({
+        "image": "tiny", "flavor": "m1.nano", "key_name": reference("key"),
+        "networks": [{ "port": reference("port") }, { "subnet": reference("subnet") }],
+    });
+    let mut resources = json!({
+        "net": resource("Neutron::Net", json!({})),
+        "subnet": resource("Neutron::Subnet", json!({ "network": reference("net"), "cidr": "10.102.0.0/24" })),
+        "router": resource("Neutron::Router", json!({ "external_gateway_info": { "network": "public" } })),
+        "link": resource("Neutron::RouterInterface", json!({ "router": reference("router"), "subnet": reference("subnet") })),
+        "port": resource("Neutron::Port", json!({ "network": reference("net") })),
+        "key": resource("Nova::KeyPair", json!({ "name": lost.name })),
+        "vm": resource("Nova::Server", vm),
+        "volume": resource("Cinder::Volume", json!({ "size": 1 })),
+        "disk": resource("Cinder::VolumeAttachment", json!({ "instance_uuid": reference("vm"), "volume_id": reference("volume") })),
+        "address": resource("Neutron::FloatingIP", json!({ "floating_network": "public" })),
+        "at": resource("Neutron::FloatingIPAssociation", json!({ "floatingip_id": reference("address"), "port_id": reference("port") })),
+    });
+    resources["at"]["depends_on"] = json!(["link"]);
+    lost.converge(&resources, &[]);
+    let names = resources.as_object().expect("a map").keys();
+    let ids = |stack: &Stack| names.clone().map(|it| stack.id(it)).collect::<Vec<_>>();
+    let before = ids(&lost);
+    drop(lost);
+
+    let stack = Stack::new(&cloud, "adopt");
+    stack.converge(&resources, &["--adopt"]);
+    assert_eq!(ids(&stack), before);
+    stack.converge(&resources, &[]);
+    assert_eq!(ids(&stack), before);
+    stack.delete(&cloud).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failure_beside_an_import_does_not_roll_back_the_imported_object() {
+    let cloud = OpenStack::for_tests().await.expect("a cloud");
+    let lost = Stack::new(&cloud, "import");
+    let mut resources = json!({ "data": resource("Cinder::Volume", json!({ "size": 1 })) });
+    lost.converge(&resources, &[]);
+    let volume = lost.id("data");
+    drop(lost);
+
+    let stack = Stack::new(&cloud, "import");
+    let import = format!("--import=data={volume}");
+    resources["broken"] = json!({ "type": "OS::Heat::TestResource", "properties": { "fail": true }, "depends_on": "data" });
+    let (succeeded, output) = stack.up(&resources, &[&import, "--on-failure=rollback"]);
+    assert!(!succeeded, "{output}");
+    assert_eq!(stack.id("data"), volume, "{output}");
+    get(
+        &cloud,
+        ServiceType::BlockStorage,
+        format!("volumes/{volume}"),
+    )
+    .await;
+    stack.delete(&cloud).await;
+}
