@@ -10,6 +10,7 @@ mod compare;
 mod failure;
 mod files;
 mod guard;
+mod handover;
 mod heat;
 mod host_lock;
 mod host_record;
@@ -44,6 +45,7 @@ pub use companion::{Companion, companion_main, without_credentials};
 pub use compare::Recorded;
 pub use failure::{Failure, FailureClass, MESSAGE_MAX_BYTES, Verdict};
 pub use files::{DirectoryProvider, FileProvider};
+pub use handover::{HandoverRequest, HandoverStep};
 pub use heat::{
     ConfigProvider, DelayProvider, DeploymentProvider, NestedProvider, NoneProvider,
     RandomStringProvider, ScalingPolicyProvider, TestResourceProvider, ValueProvider,

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use crate::call::{Attention, CallContext};
 use crate::failure::Failure;
+use crate::handover::HandoverRequest;
 use crate::identity::{IdScope, IdScopeRequest, Occupant, OccupantRequest};
 use crate::path::PropertyPath;
 use crate::printed::{Logs, LogsRequest};
@@ -164,6 +165,16 @@ pub trait Provider: Send + Sync {
             "{} cannot be imported",
             request.type_name
         )))
+    }
+
+    /// Moves exclusive attachments between an object and its replacement. The engine calls this during
+    /// a create, delete or probe of either object.
+    async fn hand_over(
+        &self,
+        _ctx: &CallContext,
+        _request: HandoverRequest<'_>,
+    ) -> Result<(), Failure> {
+        Ok(())
     }
 
     /// Runs beside an engine for as long as that does, and says which instances are to be looked at now: what has ended by
