@@ -18,7 +18,7 @@ run_modules() {
   [ ${#names[@]} = 0 ] || "${test[@]}" --exact "${names[@]}"
 }
 filter=${1:-}
-run_modules anneal-openstack drift:: lives:: lost:: types:: || status=$?
+run_modules anneal-openstack drift:: imports:: lives:: lost:: replacements:: types:: || status=$?
 run_modules anneal-tests openstack:: || status=$?
 
 if [ "${OS_PASSWORD:-}" != secret ] || [ -z "${OS_AUTH_URL:-}" ]; then

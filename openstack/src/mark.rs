@@ -2,7 +2,7 @@
 //!
 //! The mark is written by the very call that makes the object. It shows to people in the cloud's own tools, and to nobody here.
 
-use anneal_provider::{CallContext, Failure, Values, is_physical_name_of, physical_name};
+use anneal_provider::{CallContext, Failure, Values, physical_name};
 use serde_json::{Value, json};
 
 use crate::exchange::{Ask, in_query};
@@ -197,49 +197,6 @@ pub(crate) async fn own<T: ResourceType + ?Sized>(
         return Err(Failure::cannot_tell(message));
     }
     Ok(None)
-}
-
-/// The id of the object that another cluster has made for the same resource of the same stack; or the one that carries this instance's
-/// own mark, if a cluster that went on from an older state has forgotten that it was made.
-///
-/// # Errors
-/// If there is more than one.
-pub(crate) async fn find_left(
-    call: &Call<'_>,
-    row: &Object,
-    properties: Option<&Values>,
-) -> Result<Option<String>, Failure> {
-    if row.mark.field().is_none() {
-        return Ok(None);
-    }
-    let given = properties.and_then(|properties| properties.get("name")?.as_str());
-    let given = given.filter(|name| !name.is_empty());
-    let objects = call.cloud.all(&row.collection, "").await?;
-    let own = objects
-        .iter()
-        .find(|object| row.mark.is_on(call.ctx, object));
-    if let Some(id) = own.and_then(|own| own["id"].as_str()) {
-        return Ok(Some(id.to_owned()));
-    }
-    let left = objects.iter().filter(|object| {
-        let name = object["name"].as_str().unwrap_or_default();
-        let is_named_so = match given {
-            Some(given) => name == given,
-            None => is_physical_name_of(call.ctx, name),
-        };
-        let made_by = row.mark.instance_on(object);
-        is_named_so && made_by.is_some_and(|instance| call.ctx.is_of_another_cluster(instance))
-    });
-    let ids: Vec<&str> = left.filter_map(|object| object["id"].as_str()).collect();
-    match ids[..] {
-        [] => Ok(None),
-        [id] => Ok(Some(id.to_owned())),
-        [..] => Err(Failure::refused(format!(
-            "lost clusters have left more than one: {}. Say which: --import {}=ID",
-            ids.join(", "),
-            call.ctx.resource
-        ))),
-    }
 }
 
 /// Marks an object that is there already.

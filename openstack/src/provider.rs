@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use anneal_provider::{
     Applied, ApplyRequest, BootTime, CallContext, Capabilities, Checked, Diagnostic, Failure,
-    ImportRequest, LookUpRequest, Made, Observed, OnChange, Plan, PlanRequest, PlannedAction,
-    Prior, PropertyPath, Provider, ReadRequest, SUSPENDED, TypeSchema, Values,
+    HandoverRequest, HandoverStep, ImportRequest, LookUpRequest, Made, Observed, OnChange, Plan,
+    PlanRequest, PlannedAction, Prior, PropertyPath, Provider, ReadRequest, SUSPENDED, TypeSchema,
+    Values,
 };
 use async_trait::async_trait;
 use serde_json::Value;
@@ -287,7 +288,7 @@ impl Provider for OpenStackProvider {
         let properties = request
             .properties
             .map(|given| self.types.complete(request.type_name, given));
-        crate::mark::find_left(&flow.call, flow.row(), properties.as_ref()).await
+        flow.find_leftover(&properties.unwrap_or_default()).await
     }
 
     fn duplicate_risk(&self, type_name: &str, _properties: &Values) -> Option<String> {
@@ -299,8 +300,35 @@ impl Provider for OpenStackProvider {
     async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
         let operation = self.begin(ctx, request.type_name, Prior::default()).await?;
         let flow = operation.flow();
-        let made = flow.import(request.physical_id).await?;
+        let properties = self
+            .types
+            .complete(request.type_name, &awake(request.properties));
+        let made = flow.import(request.physical_id, &properties).await?;
         Ok(operation.made(made))
+    }
+
+    async fn hand_over(
+        &self,
+        ctx: &CallContext,
+        request: HandoverRequest<'_>,
+    ) -> Result<(), Failure> {
+        let operation = self.begin(ctx, request.type_name, request.predecessor);
+        let operation = operation.await?;
+        let flow = operation.flow();
+        let complete = |given: &Values| self.types.complete(request.type_name, &awake(given));
+        let properties = request.predecessor.properties.map(complete);
+        let prior = Prior {
+            properties: properties.as_ref(),
+            ..request.predecessor
+        };
+        match request.step {
+            HandoverStep::Release { successor } => {
+                let successor = &complete(successor);
+                flow.hand_over(prior, HandoverStep::Release { successor })
+                    .await
+            }
+            step => flow.hand_over(prior, step).await,
+        }
     }
 }
 

@@ -20,8 +20,8 @@ use crate::literal::Reporter;
 use crate::lookup::LookupTable;
 use crate::moved::{Moved, moved};
 use crate::nested::{
-    Deployed, DeployedGroups, Grown, Inside, Level, NESTED, OF_MEMBER, SizeEstimator, Wanted, former_names, join,
-    keep_heard,
+    Deployed, DeployedGroups, Grown, Inside, Level, NESTED, OF_MEMBER, SizeEstimator, Wanted,
+    former_names, join, keep_heard,
 };
 use crate::older::in_todays_words;
 use crate::order::in_order;

@@ -14,7 +14,7 @@ use ssh_key::private::{Ed25519Keypair, PrivateKey};
 use crate::cloud::{Cloud, Service};
 use crate::exchange::{Ask, in_query};
 use crate::find::Named;
-use crate::flow::REFERENCE;
+use crate::flow::{Leftovers, REFERENCE};
 use crate::listing::Collection;
 use crate::location::Location;
 use crate::mark::{self, Mark};
@@ -304,5 +304,31 @@ impl ResourceType for KeyPair {
             kept.own.as_str().unwrap_or_default().into(),
         );
         Ok(told)
+    }
+
+    async fn import_id(
+        &self,
+        call: &Call<'_>,
+        given: &str,
+        properties: &Values,
+    ) -> Result<Option<String>, Failure> {
+        // Heat exports the name alone, also for a key pair of another user.
+        let declared = id_of(call, properties).await?;
+        let is_declared = given == text(properties, "name");
+        Ok(Some(if is_declared {
+            declared
+        } else {
+            given.to_owned()
+        }))
+    }
+
+    async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {
+        let id = id_of(call, properties).await?;
+        let pair = self.look(call, &id).await?.unwrap_or_default();
+        let comment = json!({ "description": pair["public_key"].as_str().map(str::trim_end) });
+        let owner = Mark::Description.instance_on(&comment);
+        let is_left = owner
+            .is_some_and(|it| it == call.ctx.instance_id || call.ctx.is_of_another_cluster(it));
+        Ok(Leftovers::Identified(is_left.then_some(id)))
     }
 }

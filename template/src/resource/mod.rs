@@ -15,7 +15,9 @@ use crate::environment::{Environment, is_template_file};
 use crate::files;
 use crate::fold::{Folder, Neighbour, Scope, Uses};
 use crate::literal::{Reporter, write_json};
-use crate::nested::{Deployed, KNOWN, Nest, SCALING_POLICY, Templates, Wanted, edges_bytes, include_cycle};
+use crate::nested::{
+    Deployed, KNOWN, Nest, SCALING_POLICY, Templates, Wanted, edges_bytes, include_cycle,
+};
 use crate::place::{Place, Step};
 use crate::problem::{Collector, Position, Reported, SourceId};
 use crate::provider::{Configured, Providers, provider_of};
