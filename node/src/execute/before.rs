@@ -14,6 +14,8 @@ pub(super) struct Before {
     pub(super) properties: Option<Properties>,
     pub(super) attributes: Properties,
     pub(super) private: Bytes,
+    /// The object was imported, and has not been updated successfully since.
+    pub(super) is_fresh_import: bool,
 }
 
 impl Before {
@@ -34,6 +36,7 @@ impl Before {
         let properties = rows.properties(instance)?;
         let attributes = rows.attributes(instance)?;
         Ok(Self {
+            is_fresh_import: properties.as_deref() == Some(super::import::NO_PROPERTIES),
             // Unreadable ones count as not known: providers have to do without them anyway.
             properties: properties.and_then(|bytes| serde_json::from_slice(&bytes).ok()),
             attributes: attributes

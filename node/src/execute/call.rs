@@ -35,6 +35,8 @@ pub(crate) enum Ask<'a> {
 pub(crate) enum Said {
     /// To all but an `Ask::Look`.
     Applied(Result<Applied, Failure>),
+    /// An existing object was imported.
+    Imported(Applied),
     /// To an `Ask::Look`.
     Observed(Result<Observed, Failure>),
 }
@@ -86,8 +88,8 @@ async fn guarded(provider: &dyn Provider, ctx: &CallContext, ask: Ask<'_>) -> Sa
             Ask::Apply(request) => Said::Applied(provider.apply(ctx, request).await),
             Ask::Replace(request) => Said::Applied(replace(provider, ctx, request).await),
             Ask::Look(request) => Said::Observed(provider.look(ctx, request).await),
-            Ask::Import(request) => Said::Applied(import::take_over(provider, ctx, request).await),
-            Ask::Adopt(sought) => Said::Applied(import::adopt(provider, ctx, sought).await),
+            Ask::Import(request) => import::take_over(provider, ctx, request).await,
+            Ask::Adopt(sought) => import::adopt(provider, ctx, sought).await,
         }
     };
     // The provider's own state may be torn; nothing of ours is.
@@ -252,7 +254,7 @@ mod tests {
         };
         match call(&Moody, ctx, Ask::Apply(request)).await {
             Said::Applied(answer) => answer,
-            Said::Observed(_) => panic!("the answer fits the question"),
+            Said::Imported(_) | Said::Observed(_) => panic!("the answer fits the question"),
         }
     }
 

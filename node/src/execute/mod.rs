@@ -9,6 +9,7 @@ mod call;
 pub(crate) mod config;
 mod definitions;
 mod facts;
+mod handover;
 mod heard;
 mod id_scope;
 mod import;

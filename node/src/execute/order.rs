@@ -24,7 +24,7 @@ use super::facts::{Behind, Facts, NotBegun, Walked};
 use super::secrets::{Secrets, masked, texts_at, texts_of};
 use super::values::{Produced, Stored, Unreadable, Values, canonical};
 use super::verdict::{self, Sought, Used};
-use super::{nested, refer, signals};
+use super::{import, nested, refer, signals};
 use crate::cluster_id::when_made;
 use crate::replica::Rows;
 use crate::submit::read_parameters;
@@ -532,7 +532,7 @@ impl Order {
     pub(crate) fn end(mut self, said: Said) -> ActionResult {
         let secrets = self.configured.secrets.iter();
         self.secrets.texts.extend(secrets.clone().cloned());
-        let asked = matches!(said, Said::Applied(_));
+        let asked = !matches!(said, Said::Observed(_));
         if asked || self.used.is_some() {
             let used = self.used.get_or_insert_default();
             used.secrets.texts.extend(secrets.cloned());
@@ -540,6 +540,10 @@ impl Order {
         let schema = self.registry.schema(&self.definition.type_name);
         let schema = schema.expect("a type with a provider has a schema");
         match said {
+            Said::Imported(applied) => import::result(schema, &self.facts, self.used, applied),
+            Said::Applied(Ok(Applied::NeedsReplace { because })) if self.before.is_fresh_import => {
+                verdict::refused(import::not_replaced(&because))
+            }
             Said::Applied(answer) => {
                 let answer = answer.map(|applied| self.say_how_to_import(applied));
                 let imports = self.import().is_some();

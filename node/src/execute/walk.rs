@@ -24,7 +24,7 @@ use super::id_scope::{Scopes, spare_shared_object};
 use super::ledger::Duty;
 use super::order::{Order, Prepared, Surroundings};
 use super::traced::TracedAction;
-use super::{along, takeover, verdict};
+use super::{along, handover, takeover, verdict};
 use crate::codec;
 use crate::failpoint::{self, Failpoint};
 use crate::lease::Engine;
@@ -155,7 +155,7 @@ impl Shared {
         failpoint::pass(Failpoint::CallBegins);
         let traced = TracedAction::begin(&order.facts);
         let began = Instant::now();
-        let said = call::call(&*order.provider, &ctx, ask).await;
+        let said = handover::call(self, &ctx, &order, ask).await;
         failpoint::pass(Failpoint::CallEnded);
         scopes.after_call(&order, &said);
         let took = began.elapsed();

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use crate::engine::{
-    World, change, quick, start_alone, submit, try_submit, until, until_converged,
+    NEEDS_REPLACEMENT, World, change, quick, start_alone, submit, try_submit, until,
+    until_converged,
 };
 use anneal_node::Member;
 use anneal_proto::v1::{Import, StackOptions, SubmitHeader, Verb};
@@ -206,5 +207,32 @@ async fn what_is_not_there_fails_and_nothing_is_made_instead() {
         resource.phase
     });
     assert_eq!(phase, Some(Phase::Settled));
+    member.shutdown().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_imported_object_is_not_replaced_until_an_update_has_succeeded() {
+    let directory = tempfile::tempdir().unwrap();
+    let world = Arc::new(World::new());
+    world.place("there", "before");
+    let member = start_alone(quick(directory.path(), &[], "a"), &world).await;
+    let with = |value: &str| {
+        template(&format!(
+            "  web: {{ type: Test::Thing, properties: {{ value: {value} }} }}\n"
+        ))
+    };
+    let header = importing(Verb::Create, "thing-there");
+    let stack = try_submit(&member, "s", &with(NEEDS_REPLACEMENT), header)
+        .await
+        .unwrap();
+    failed(&member, stack).await;
+    assert_eq!(world.effects_on("web"), [""; 0]);
+    assert_eq!(world.value_of("there").as_deref(), Some("before"));
+
+    for value in ["before", NEEDS_REPLACEMENT] {
+        submit(&member, Verb::Update, "s", &with(value), None).await;
+        until_converged(&member, stack).await;
+    }
+    assert_eq!(world.effects_on("web"), ["update", "create", "delete"]);
     member.shutdown().await.unwrap();
 }

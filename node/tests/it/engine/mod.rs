@@ -34,6 +34,9 @@ pub(crate) fn quick(directory: &Path, join: &[&str], host: &str) -> Config {
 /// A value that no thing can be updated to.
 pub(crate) const IMPOSSIBLE: &str = "impossible";
 
+/// A value that only a new thing can have, although its plan does not say so.
+pub(crate) const NEEDS_REPLACEMENT: &str = "needs-replacement";
+
 /// So many things of the type `Test::Listed` are read at a time, or none.
 pub(crate) const LISTED: usize = 300;
 
@@ -241,6 +244,12 @@ impl Provider for Worldly {
             note("refuse");
             self.world.until_released(ctx).await;
             return Err(Failure::refused("the world can't be like that"));
+        }
+        if let ApplyRequest::Update { properties, .. } = request
+            && value_of(properties) == NEEDS_REPLACEMENT
+        {
+            let because = vec![anneal_provider::PropertyPath::property("value")];
+            return Ok(Applied::NeedsReplace { because });
         }
         let key = match request {
             ApplyRequest::Create { .. } => key(ctx, None),
