@@ -128,14 +128,17 @@ pub async fn preview(
                 full::describe(&mut summary, &prepared, replica)?;
             }
             let declared = header.in_full.then(|| Declared::of(&prepared));
+            let imported = import::named(&prepared.difference);
             let Foreseen {
-                resources, found, ..
+                mut resources,
+                found,
+                ..
             } = Walk::new(compiler, replica, prepared)?.resources()?;
             summary.plan_id = with_effects(summary.plan_id, &resources, &found);
-            let resources = match declared {
-                Some(declared) => declared.complete(compiler, replica, resources)?,
-                None => resources,
-            };
+            if let Some(declared) = declared {
+                resources = declared.complete(compiler, replica, resources)?;
+            }
+            import::label(&imported, &mut resources);
             Ok((summary, resources, questions, left))
         })
         .await?;

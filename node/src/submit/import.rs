@@ -5,7 +5,7 @@ use std::collections::{HashMap, HashSet};
 use anneal_proto::v1;
 use anneal_provider::{Registry, hosted_id, is_hosted};
 use anneal_statemachine::{
-    command::{Definition, Difference, Existing, Import},
+    command::{Definition, Difference, Existing, Import, OnFailure, StackOptions},
     id::Text,
 };
 use bytes::Bytes;
@@ -39,6 +39,30 @@ pub(crate) fn imports(given: &[v1::Import]) -> Result<Vec<Import>, Refused> {
         })
     };
     given.iter().map(import).collect()
+}
+
+/// Turns `on_failure: rollback` into `halt` for a change that imports objects, because the rollback
+/// would delete them. Returns the warning for the user.
+///
+/// A new stack from an export keeps the option: its rollback abandons the stack and deletes nothing.
+pub(super) fn no_rollback(
+    header: &v1::SubmitHeader,
+    is_new_export: bool,
+    options: &mut StackOptions,
+) -> Option<v1::Problem> {
+    let imports = header.adopt || !header.imports.is_empty();
+    if !imports || is_new_export || options.on_failure != OnFailure::Rollback {
+        return None;
+    }
+    options.on_failure = OnFailure::Halt;
+    Some(v1::Problem {
+        severity: "warning".to_owned(),
+        message:
+            "on_failure is set to halt, because a rollback would delete the imported objects. \
+                  Pass `--on-failure rollback` again with the next change"
+                .to_owned(),
+        ..Default::default()
+    })
 }
 
 /// Resources that are declared and have no object take over what a lost cluster has left of them. Those that may have one are left

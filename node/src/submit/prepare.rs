@@ -24,7 +24,7 @@ use super::{
     export::Left as Exported,
     import::{
         add_known, adopt, check_declared, has_object, imports, known_elsewhere, leave_undeclared,
-        tell_apart,
+        no_rollback, tell_apart,
     },
     patch,
     programs::{Programs, check_hosted},
@@ -154,10 +154,12 @@ impl Compiler {
         let groups = deployed.as_ref().map(|it| it as &dyn DeployedGroups);
         let declared = self.declare(level, given, before, options, groups);
         deployed.map_or(Ok(()), DeployedStack::finish)?;
-        let (declared, left) = declared?;
+        let (mut declared, left) = declared?;
         check_hosted(level, &declared.resources)?;
         let mut imports = imports(&header.imports)?;
         let mut warnings = left.warnings;
+        let is_new_export = given.left.is_some() && base.is_none();
+        warnings.extend(no_rollback(header, is_new_export, &mut declared.options));
         if let Some(exported) = given.left {
             // Values and the like have no object to be taken over.
             imports.retain(|import| has_object(import, &declared));
