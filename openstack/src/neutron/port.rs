@@ -115,7 +115,7 @@ impl ResourceType for Port {
         predecessor: &Predecessor<'_>,
         step: HandoverStep<'_>,
     ) -> Result<(), Failure> {
-        let Some(port) = self.look(call, predecessor.id).await? else {
+        let Some(port) = predecessor.read(call, self).await? else {
             return Ok(());
         };
         let current = port["fixed_ips"].as_array().cloned().unwrap_or_default();

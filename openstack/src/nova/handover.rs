@@ -16,7 +16,6 @@ use crate::flow::Predecessor;
 use crate::flow::compare::if_resolved;
 use crate::mark::Mark;
 use crate::object::{Call, ResourceType};
-use crate::status::look;
 
 /// `delete_on_termination` of an attached volume can be changed since this microversion.
 const MUTABLE_ATTACHMENTS: &str = "2.85";
@@ -27,7 +26,7 @@ pub(super) async fn step(
     old: &Predecessor<'_>,
     step: HandoverStep<'_>,
 ) -> Result<(), Failure> {
-    let Some(server) = look(call, &Server, old.id).await? else {
+    let Some(server) = old.read(call, &Server).await? else {
         return Ok(());
     };
     match step {

@@ -235,3 +235,26 @@ async fn a_change_that_heat_rejects_replaces_nothing() {
     }
     ground.clear().await;
 }
+
+#[tokio::test]
+async fn a_server_that_another_stack_has_imported_keeps_its_port() {
+    let cloud = Cloud::start().await;
+    let port = Resource::create(&cloud, "port", PORT, json!({ "network": "private" })).await;
+    let old = Resource::create(
+        &cloud,
+        "old",
+        SERVER,
+        server(json!([{ "port": port.id() }])),
+    )
+    .await;
+    let mut imported = old.in_new_cluster();
+    imported.import(&old.id()).await;
+    let successor = &values(&old.declared);
+    assert_eq!(
+        old.hand_over(HandoverStep::Release { successor }).await,
+        Ok(())
+    );
+    assert_eq!(port.attribute("device_id").await, old.id());
+    imported.delete().await;
+    port.delete().await;
+}
