@@ -131,7 +131,8 @@ pub(crate) fn levels_of_output(value: &Value) -> usize {
     1 + levels(value)
 }
 
-fn levels(value: &Value) -> usize {
+/// Returns the depth of a value as it is encoded.
+pub(crate) fn levels(value: &Value) -> usize {
     match value {
         Value::List(items) => 1 + items.iter().map(levels).max().unwrap_or_default(),
         Value::Map(entries) => 1 + entries.values().map(levels).max().unwrap_or_default(),

@@ -29,6 +29,10 @@ const BYTES_PER_RESOURCE: usize = 2 << 10;
 /// Smallest request to the [`Allowance`](crate::Allowance), in bytes: each request takes a lock.
 const RESERVATION_BYTES: usize = 64 << 10;
 
+/// Conditions that are evaluated inside each other, through operators and names together. Each takes
+/// stack space.
+const MAX_CONDITION_DEPTH: usize = 256;
+
 thread_local! {
     static CURRENT: RefCell<Option<Budget>> = const { RefCell::new(None) };
 }
@@ -98,6 +102,7 @@ struct Live {
     expanded: usize,
     /// Number of [`metered`] calls on the stack.
     depth: usize,
+    condition_depth: usize,
 }
 
 impl Budget {
@@ -288,6 +293,32 @@ impl Drop for Held {
             let live = &mut budget.usage().live;
             live.bytes = live.bytes.saturating_sub(self.0);
         });
+    }
+}
+
+/// Counts one level of a condition until the returned guard is dropped.
+pub(crate) fn enter_condition() -> Result<ConditionLevel, String> {
+    let depth = with_current(|budget| {
+        let live = &mut budget.usage().live;
+        live.condition_depth += 1;
+        live.condition_depth
+    });
+    let level = ConditionLevel;
+    match depth.unwrap_or(0) > MAX_CONDITION_DEPTH {
+        true => Err(format!(
+            "conditions are nested more than {MAX_CONDITION_DEPTH} levels deep; simplify them"
+        )),
+        false => Ok(level),
+    }
+}
+
+/// One level of a condition that is being evaluated.
+#[must_use]
+pub(crate) struct ConditionLevel;
+
+impl Drop for ConditionLevel {
+    fn drop(&mut self) {
+        with_current(|budget| budget.usage().live.condition_depth -= 1);
     }
 }
 

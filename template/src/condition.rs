@@ -187,6 +187,7 @@ pub(crate) fn holds<'t>(
         .flatten()
         .next()
         .expect("a map of one has an entry");
+    let _level = crate::budget::enter_condition().map_err(|why| folder.error(node, why))?;
     folder.place.enter(Step::Key(entry.name()));
     let outer = folder.constant.replace("a condition");
     let result = function_holds(node, entry, folder, names);

@@ -257,6 +257,10 @@ impl<'a> Evaluation<'a> {
 
     /// A few lines can name a large attribute a thousand times.
     fn gather(&mut self, value: &Value) -> Result<(), EvaluateError> {
+        function::check_depth(value, &self.limits).map_err(|message| EvaluateError::Value {
+            path: self.path.clone(),
+            message,
+        })?;
         let weight = value.weight();
         self.gathered_bytes += weight;
         function::charge_result(weight, self.gathered_bytes)?;

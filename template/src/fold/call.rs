@@ -62,6 +62,8 @@ impl<'t> Folder<'_, 't, '_> {
             return Err(self.error(entry.key, exhausted));
         }
         let value = make(self, entry)?;
+        function::check_depth(&value, self.scope.limits)
+            .map_err(|why| self.error(entry.key, why))?;
         let weight = value.weight();
         self.uses.gathered_bytes += weight;
         if let Err(exhausted) = function::charge_result(weight, self.uses.gathered_bytes) {

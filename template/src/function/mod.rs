@@ -255,6 +255,18 @@ pub(crate) fn charge_result(bytes: usize, gathered: usize) -> Charged {
     budget::probe(gathered.saturating_mul(COPIES))
 }
 
+/// Rejects a function result that is too deep. Functions can put values into each other, and all
+/// operations on values recurse.
+pub(crate) fn check_depth(result: &Value, limits: &Limits) -> Result<(), String> {
+    /// Twice the depth of a definition, because an outer function may select a part of the result.
+    const MAX_LEVELS: usize = 256;
+    let limit = limits.nesting.max(MAX_LEVELS);
+    match crate::body::levels(result) > limit {
+        true => Err(format!("the result is nested deeper than {limit} levels")),
+        false => Ok(()),
+    }
+}
+
 /// Accounts for a result that can be larger than the arguments, before its parts are allocated.
 struct ResultSize {
     bytes: usize,

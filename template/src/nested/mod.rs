@@ -93,13 +93,14 @@ impl Level<'_> {
 }
 
 /// Whether what is asked of a member is the member itself, or one further in (`1.resource.server`): what follows is an attribute of it.
-fn ends_with_member(asked: &str) -> bool {
-    match asked.split_once('.') {
-        None => true,
-        Some((_, further)) => further
-            .strip_prefix(OF_MEMBER)
-            .is_some_and(ends_with_member),
+fn ends_with_member(mut asked: &str) -> bool {
+    while let Some((_, further)) = asked.split_once('.') {
+        match further.strip_prefix(OF_MEMBER) {
+            Some(inner) => asked = inner,
+            None => return false,
+        }
     }
+    true
 }
 
 /// Whether a resource is one that others stand for: its name is a path, and the template does not have it.

@@ -45,6 +45,9 @@ const MAX_FAILED_INSTANCES: usize = 100;
 #[derive(Clone, Default)]
 pub(crate) struct Templates {
     loaded: Rc<RefCell<BTreeMap<String, Option<Rc<Loaded>>>>>,
+    /// The files that each file names, so that no file is parsed again for every template that
+    /// leads to it.
+    includes: Rc<RefCell<BTreeMap<String, Vec<String>>>>,
     failed_instances: Rc<Cell<usize>>,
 }
 
@@ -96,6 +99,34 @@ impl Templates {
         self.read(&path, text.as_bytes(), scope, collector)
     }
 
+    /// Returns a file and all that it includes, transitively.
+    fn included(&self, path: &str, scope: Scope<'_>) -> Files {
+        let mut includes = self.includes.borrow_mut();
+        let mut found = Files::new();
+        let mut open = vec![path.to_owned()];
+        while let Some(path) = open.pop() {
+            let Some(content) = scope
+                .files
+                .get(&path)
+                .filter(|_| !found.contains_key(&path))
+            else {
+                continue;
+            };
+            let direct = includes.entry(path.clone());
+            let direct = direct.or_insert_with(|| direct_includes(&path, content, scope));
+            let charged = budget::spend(1 + direct.len());
+            if charged
+                .and_then(|()| budget::retain(NAME_BYTES + path.len()))
+                .is_err()
+            {
+                break;
+            }
+            open.extend_from_slice(direct);
+            found.insert(path, content.clone());
+        }
+        found
+    }
+
     /// Reads a template, unless that was done.
     fn read(
         &self,
@@ -109,7 +140,10 @@ impl Templates {
         }
         let source = collector.source(path);
         let loaded = match std::str::from_utf8(content) {
-            Ok(text) => Loaded::read(path, text, source, scope, collector),
+            Ok(text) => Loaded::read(path, text, source, scope, collector).map(|loaded| Loaded {
+                included: self.included(path, scope),
+                ..loaded
+            }),
             Err(_) => {
                 collector.error(source, Position::default(), String::new(), "not UTF-8 text");
                 None
@@ -162,7 +196,7 @@ impl Loaded {
             schema,
             declared,
             deciding: deciding(&tree),
-            included: included(path, scope),
+            included: Files::new(),
             footprint,
             tree,
         })
@@ -251,34 +285,17 @@ impl Loaded {
     }
 }
 
-/// A file, and those that it names, and so on.
-fn included(path: &str, scope: Scope<'_>) -> Files {
-    let mut found = Files::new();
-    let mut open = vec![path.to_owned()];
-    while let Some(path) = open.pop() {
-        let Some(content) = scope
-            .files
-            .get(&path)
-            .filter(|_| !found.contains_key(&path))
-        else {
-            continue;
-        };
-        if budget::retain(NAME_BYTES + path.len()).is_err() {
-            break;
-        }
-        found.insert(path.clone(), content.clone());
-        let text = std::str::from_utf8(content)
-            .ok()
-            .filter(|_| is_template_file(&path));
-        let name = path.as_str();
-        // What can't be read is told when it is compiled.
-        let used =
-            text.and_then(|text| files::files_used(SourceText { name, text }, scope.limits).ok());
-        let used = used.into_iter().flatten();
-        let named = used.filter_map(|file| files::find(scope.files, folder_of(name), &file.path));
-        open.extend(named.map(|(path, _)| path.clone()));
-    }
-    found
+/// Returns the paths of the supplied files that a file names directly.
+fn direct_includes(path: &str, content: &[u8], scope: Scope<'_>) -> Vec<String> {
+    let text = std::str::from_utf8(content).ok();
+    let text = text.filter(|_| is_template_file(path));
+    // A syntax error is reported when the file is compiled.
+    let used =
+        text.and_then(|text| files::files_used(SourceText { name: path, text }, scope.limits).ok());
+    let used = used.into_iter().flatten();
+    let named = used.filter_map(|file| files::find(scope.files, folder_of(path), &file.path));
+    let named: BTreeSet<&String> = named.map(|(path, _)| path).collect();
+    named.into_iter().cloned().collect()
 }
 
 /// The parameters that conditions look at: in their section, of resources and outputs, and in `if`.

@@ -105,7 +105,7 @@ fn no_expression_takes_or_makes_too_much() {
         ("range(200).aggregate($1 * 10, 1)", "too large"),
         ("'a' * 100000000", "bytes"),
         ("[1] * 100000000", "steps"),
-        ("range(100000000)", "steps"),
+        ("range(100000000)", "items"),
         ("'a'.repeat(2000000)", "items"),
         ("'x' =~ '(a{1000}){1000}'", "pattern"),
         ("pow(-2, 126) * 2 / -1", "too large"),

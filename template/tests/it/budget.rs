@@ -382,6 +382,50 @@ fn aliases_are_charged_in_every_nested_file() {
     assert_rejected(&files, &small(), STEPS);
 }
 
+fn wrapped(inner: Value, levels: usize, wrap: impl Fn(Value) -> Value) -> Value {
+    (0..levels).fold(inner, |inner, _| wrap(inner))
+}
+
+#[test]
+fn nesting_that_multiplies_does_not_overflow_the_stack() {
+    let limits = Limits::default();
+    let negated = |inner| json!({ "not": inner });
+    let combined = |inner| json!({ "and": [true, inner] });
+    let chains = [
+        numbered(60, |n| wrapped(format!("r{}", n + 1).into(), 120, negated)),
+        numbered(60, |n| wrapped(format!("r{}", n + 1).into(), 60, combined)),
+    ];
+    for conditions in chains {
+        let files = [("a.yaml", template(json!({ "conditions": conditions })))];
+        assert_rejected(
+            &files,
+            &limits,
+            "conditions are nested more than 256 levels",
+        );
+    }
+    let deep = wrapped("%".into(), 120, |inner| json!({ "k": inner }));
+    let repeated = wrapped(
+        json!([1]),
+        35,
+        |inner| json!({ "repeat": { "for_each": { "%": inner }, "template": { "get_param": "deep" } } }),
+    );
+    let root = template(json!({
+        "parameters": { "deep": { "type": "json", "default": deep } },
+        "resources": { "r": holding(repeated) },
+    }));
+    assert_rejected(
+        &[("a.yaml", root)],
+        &limits,
+        "nested deeper than 256 levels",
+    );
+    let attribute = format!("{}0", "resource.0.".repeat(100_000) + "resource.");
+    let root = template(json!({
+        "resources": { "g": group(1, holding(json!(1))) },
+        "outputs": { "o": { "value": { "get_attr": ["g", attribute, "name"] } } },
+    }));
+    compiled(&[("a.yaml", root)], &limits).unwrap();
+}
+
 struct One;
 
 impl Lookup for One {
