@@ -35,6 +35,8 @@ pub(super) struct Target {
     /// The instance, if the source selects a known one.
     pub(super) key: Option<Json>,
     pub(super) attribute: String,
+    /// The string may also come from an expression whose value is not known.
+    pub(super) has_unknown_alternative: bool,
 }
 
 /// The expressions of all modules, by module path (`net.inner`; empty for the root module).
@@ -134,6 +136,7 @@ impl Sources {
             text,
             targets: Vec::new(),
             is_ambiguous: false,
+            has_unknown_alternative: false,
             depth: 0,
             visits: 0,
         };
@@ -142,6 +145,9 @@ impl Sources {
         }
         if trace.is_ambiguous {
             trace.targets.clear();
+        }
+        for target in &mut trace.targets {
+            target.has_unknown_alternative = trace.has_unknown_alternative;
         }
         trace.targets
     }
@@ -249,6 +255,8 @@ struct Trace<'a> {
     targets: Vec<Target>,
     /// The string may be a literal after all, or the trace reached a limit.
     is_ambiguous: bool,
+    /// The trace reached a computed value, a data source, a key, or a variable without a known value.
+    has_unknown_alternative: bool,
     depth: usize,
     visits: usize,
 }
@@ -308,6 +316,7 @@ impl Trace<'_> {
                 let innermost = Some(&this);
                 self.follow(result, Scope { innermost, ..scope }, rest);
             }
+            (Expression::Computed, _) => self.has_unknown_alternative = true,
             _ => {}
         }
         self.depth -= 1;
@@ -319,6 +328,7 @@ impl Trace<'_> {
             if each.item == name {
                 return self.follow(each.collection, each.outer, &in_element(None, path));
             } else if each.key == Some(name) {
+                self.has_unknown_alternative = true;
                 return;
             }
             enclosing = each.outer.innermost;
@@ -339,8 +349,11 @@ impl Trace<'_> {
                 if let Some(for_each) = for_each.filter(|_| second == "value") {
                     let path = in_element(scope.key.cloned(), rest);
                     self.follow(for_each, Scope::of(scope.module), &path);
+                } else {
+                    self.has_unknown_alternative = true;
                 }
             }
+            "count" | "data" | "path" | "terraform" => self.has_unknown_alternative = true,
             "var" => self.variable(module, second, scope.module, rest),
             "module" => self.output(second, scope.module, rest),
             kind => self.resource(&format!("{kind}.{second}"), scope.module, rest),
@@ -362,6 +375,8 @@ impl Trace<'_> {
             );
         } else if let Some(value) = module.variables.get(name) {
             self.follow(value, Scope::of(at), path);
+        } else {
+            self.has_unknown_alternative = true;
         }
     }
 
@@ -378,6 +393,8 @@ impl Trace<'_> {
         let sources = self.sources;
         if let Some(output) = sources.0.get(&child).and_then(|it| it.outputs.get(name)) {
             self.follow(output, Scope::of(&child), rest);
+        } else {
+            self.has_unknown_alternative = true;
         }
     }
 
@@ -393,6 +410,7 @@ impl Trace<'_> {
             resource: prefix + name,
             key,
             attribute: attribute.clone(),
+            has_unknown_alternative: false,
         });
     }
 
@@ -423,7 +441,7 @@ impl Trace<'_> {
                     path = in_element(None, &path);
                 }
             }
-            _ => {}
+            _ => self.has_unknown_alternative = true,
         }
     }
 }

@@ -47,6 +47,12 @@ impl<'a> References<'a> {
         text: &str,
     ) -> Option<(usize, Json)> {
         let object = self.objects.get(at)?;
+        // Terraform does not follow the reference of an ignored argument when its target changes.
+        let is_ignored =
+            |name: &String| name == "all" || path.first() == Some(&Step::Name(name.clone()));
+        if object.ignored.iter().any(is_ignored) {
+            return None;
+        }
         let key = object.key.as_ref();
         let mut targets = self.sources.of_argument(&object.resource, key, path, text);
         // A reference that the state does not know has not been applied yet.
@@ -154,4 +160,15 @@ fn provides(object: &Object, target: &Target, text: &str) -> bool {
         && (target.key.is_none() || target.key == object.key)
         && attribute.is_some_and(|it| !it.sensitive)
         && !object.sensitive.contains(name)
+        && !(target.has_unknown_alternative && is_configured(object, text))
+}
+
+/// Whether `text` is the value of an argument of `object`. Unlike a generated id, such a value can
+/// equal an unrelated string by coincidence.
+fn is_configured(object: &Object, text: &str) -> bool {
+    let attributes = object.schema.block.attributes.iter();
+    // The legacy SDK declares `id` as optional, although it cannot be configured.
+    let mut arguments =
+        attributes.filter(|(name, it)| *name != "id" && (it.required || it.optional));
+    arguments.any(|(name, _)| object.values.get(name).and_then(Json::as_str) == Some(text))
 }

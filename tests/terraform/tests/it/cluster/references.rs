@@ -73,3 +73,47 @@ output "traced" {{ value = local.roles }}
     anneal.ok(&["up", "moved.yaml"]);
     assert_eq!(stage.count(is_deleted), 1);
 }
+
+#[test]
+fn ignored_arguments_and_names_with_an_unknown_alternative_do_not_become_references() {
+    let stage = Stage::new(1);
+    let anneal = stage.anneal();
+    let role = "{ get_attr: [role, name] }";
+    stage.up(&format!(
+        "  role: {{ type: rehearsal_thing, properties: {{ name: orders }} }}
+  table:
+    type: rehearsal_thing
+    properties:
+      name: table
+      place: {role}
+      stack: {role}
+      comment: {role}
+      refs: [{{ get_resource: role }}]
+"
+    ));
+    let export = ["stack", "export", "stack", "--show-secrets"];
+    anneal.ok(&[&export[..], &["--tfstate", "in.tfstate"]].concat());
+    anneal.ok(&["stack", "abandon", "stack", "--wait=60s"]);
+    stage.configure(&format!(
+        r#"provider "rehearsal" {{ endpoint = "{}" }}
+variable "given" {{}}
+resource "rehearsal_thing" "role" {{ name = "orders" }}
+resource "rehearsal_thing" "table" {{
+  name    = "table"
+  place   = coalesce(var.given, rehearsal_thing.role.name)
+  comment = var.given != "" ? lower("ORDERS") : rehearsal_thing.role.name
+  stack   = rehearsal_thing.role.name
+  refs    = concat(data.rehearsal_thing.other[*].id, [rehearsal_thing.role.id])
+  lifecycle {{ ignore_changes = [stack] }}
+}}
+"#,
+        stage.url
+    ));
+    let import = ["stack", "import", "moved", "--wait=90s"];
+    anneal.ok(&[&import[..], &["--tfstate", "in.tfstate"]].concat());
+    let template = stage.read("moved.yaml");
+    let compact: String = template.split_whitespace().collect();
+    assert!(!compact.contains("get_attr"), "{template}");
+    // A generated id cannot be equal by coincidence.
+    assert!(compact.contains("refs:-get_resource:role"), "{template}");
+}
