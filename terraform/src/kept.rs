@@ -29,6 +29,20 @@ pub(crate) struct Kept {
     /// `state`; empty if there is no such doubt.
     #[prost(string, tag = "7")]
     pub(crate) unconfirmed: String,
+    /// Set after a failure whose retries must not replace the object.
+    #[prost(message, optional, tag = "8")]
+    pub(crate) guard: Option<ReplaceGuard>,
+}
+
+/// Blocks the replacement of an object for as long as a failed request is merely retried.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ReplaceGuard {
+    /// The digest of the provider's executable and the resource's configuration.
+    #[prost(string, tag = "1")]
+    pub(crate) request: String,
+    /// The failure, as it is reported to the operator.
+    #[prost(string, tag = "2")]
+    pub(crate) cause: String,
 }
 
 impl Kept {

@@ -52,6 +52,7 @@ impl Known {
             key: String::new(),
             realm: String::new(),
             unconfirmed: String::new(),
+            guard: None,
         }))
     }
 
@@ -122,6 +123,7 @@ mod tests {
             key: "of a call".to_owned(),
             realm: String::new(),
             unconfirmed: String::new(),
+            guard: None,
         };
         let text = serde_json::to_vec(&Known::of(&kept)).expect("JSON");
         let read = Known::read(&text).expect("readable").expect("something");

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use anneal_provider::{
     ActionKind, Applied, ApplyRequest, CallContext, Companion, Diagnostic, Failure, Hosts,
-    ImportRequest, Lenders, LookUpRequest, Made, Observed, Plan, PlanRequest, Provider,
-    ReadRequest, TypeSchema, Values, When, default_host_dir, own_id, shown_id,
+    ImportRequest, Lenders, LookUpRequest, Made, Observed, Plan, PlanRequest, PlannedAction,
+    Provider, ReadRequest, TypeSchema, Values, When, default_host_dir, own_id, shown_id,
 };
 use async_trait::async_trait;
 use serde_json::Value as Json;
@@ -203,9 +203,20 @@ impl Hosted {
             && let Some(kept) = kept.filter(|kept| !kept.state.is_empty())
             && let Asked::Resource(resource) =
                 self.within(wanted, place, config, type_name, ctx).await?
-            && resource.surely_has(kept).await?
         {
-            return Ok(Asked::Resource(resource));
+            if resource.surely_has(kept).await? {
+                return Ok(Asked::Resource(resource));
+            }
+            let original = self.within(realm, place, config, type_name, ctx).await?;
+            let is_same = match &original {
+                Asked::Resource(original) => resource.reads_same_object(original, kept).await?,
+                Asked::DataSource(_) => false,
+            };
+            return Ok(if is_same {
+                Asked::Resource(resource)
+            } else {
+                original
+            });
         }
         self.within(realm, place, config, type_name, ctx).await
     }
@@ -278,18 +289,37 @@ impl Hosted {
             };
         };
         let key = &ctx.idempotency_key;
-        let known = match &lost_update {
-            Some(response) => resource.after_lost_update(&kept, key, response).await?,
-            None => resource.there(&kept).await?,
-        };
-        let Some(there) = resource.look(&known).await? else {
-            return Ok(Observed::absent());
-        };
         let wanted = match request.aim {
             Some(aim) => aim.properties,
             None => request.prior.properties,
         };
+        let known = match &lost_update {
+            Some(response) => {
+                resource
+                    .after_lost_update(&kept, key, wanted, response)
+                    .await?
+            }
+            None => resource.there(&kept).await?,
+        };
+        let Some(there) = resource.refresh_owned(&known).await? else {
+            return Ok(Observed::absent());
+        };
         resource.observe(there, wanted).await
+    }
+
+    /// Checks that the current provider configuration can plan a new object. An object that moves to
+    /// another region or account may be deleted before its successor is created.
+    async fn check_destination(
+        &self,
+        ctx: &CallContext,
+        type_name: &str,
+        properties: &Values,
+    ) -> Result<(), Failure> {
+        if let Asked::Resource(resource) = self.for_call(ctx, type_name, None).await? {
+            let config = resource.config(properties, &[])?;
+            resource.plan(None, config).await?;
+        }
+        Ok(())
     }
 
     async fn for_call<'a>(
@@ -349,8 +379,12 @@ impl Provider for Hosted {
             None => None,
         };
         let planned = resource.plan(there.as_ref(), config).await?;
+        let action = resource.preview(there.as_ref(), &planned);
+        if let (PlannedAction::Replace { .. }, Some(there)) = (&action, &there) {
+            resource.check_replaceable(there, &planned.config)?;
+        }
         Ok(Plan {
-            action: resource.preview(there.as_ref(), &planned),
+            action,
             attributes: resource.known(&planned),
         })
     }
@@ -377,7 +411,13 @@ impl Provider for Hosted {
             ApplyRequest::Update {
                 prior, properties, ..
             } => match resource.known_by(kept.as_ref(), prior.physical_id).await? {
-                Some(known) => resource.update(key, known, properties).await,
+                Some(known) => {
+                    if resource.is_moved {
+                        self.check_destination(ctx, request.type_name(), properties)
+                            .await?;
+                    }
+                    resource.update(key, known, properties).await
+                }
                 None => Ok(Applied::Gone),
             },
             ApplyRequest::Delete { prior, .. } => {

@@ -27,6 +27,7 @@ impl Realm {
             let value = match config.get(key)? {
                 Json::Null => return None,
                 Json::String(text) if text.is_empty() => return None,
+                Json::String(text) if is_uuid(text) => Json::String(text.to_ascii_lowercase()),
                 Json::Number(number) => Json::String(number.to_string()),
                 other => other.clone(),
             };
@@ -65,6 +66,12 @@ impl Realm {
     }
 }
 
+/// Azure's subscription and tenant ids are UUIDs, which its tools print in either case.
+fn is_uuid(text: &str) -> bool {
+    let is_hex = text.chars().all(|it| it == '-' || it.is_ascii_hexdigit());
+    is_hex && text.split('-').map(str::len).eq([8, 4, 4, 4, 12])
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -77,6 +84,14 @@ mod tests {
         assert_eq!(stored, Realm::of(&json!({"project": "42"})));
         assert!(!stored.contradicts(&Realm::of(&json!({"project": 42, "region": "west"}))));
         assert!(stored.contradicts(&Realm::of(&json!({"project": 43}))));
+    }
+
+    #[test]
+    fn case_is_ignored_only_in_uuids() {
+        let realm = |id: &str| Realm::of(&json!({ "subscription_id": id }));
+        let id = "0a1b2c3d-4e5f-6a7b-8c9d-0e1f2a3b4c5d";
+        assert_eq!(realm(id), realm(&id.to_uppercase()));
+        assert!(realm("abc").contradicts(&realm("ABC")));
     }
 
     #[test]

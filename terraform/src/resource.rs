@@ -14,7 +14,7 @@ use prost::Message as _;
 use serde_json::Value as Json;
 
 use crate::client::CallError;
-use crate::kept::Kept;
+use crate::kept::{Kept, ReplaceGuard};
 use crate::plan::{differences, normalised, plan_faults, proposed, replacing, storable};
 use crate::realm::Realm;
 use crate::said::{complained, complaint, lost, problems, unanswered};
@@ -28,7 +28,9 @@ use crate::wire::{
     ValidateConfigRequest,
 };
 
+mod account;
 mod existing;
+mod guard;
 mod listed;
 mod lost;
 mod result;
@@ -66,6 +68,7 @@ pub(crate) struct There {
     pub(crate) state: Value,
     /// The state that the object has if its last update took effect despite failing.
     unconfirmed: Option<Value>,
+    guard: Option<ReplaceGuard>,
     private: Bytes,
     is_half_made: bool,
     /// The call that made it so, until its answer is known to be safe.
@@ -82,7 +85,7 @@ pub(crate) struct Planned {
     pub(crate) because: Vec<PropertyPath>,
     /// The state that the plan starts from; null for a create.
     prior: Value,
-    config: Value,
+    pub(crate) config: Value,
 }
 
 impl Resource<'_> {
@@ -146,6 +149,7 @@ impl Resource<'_> {
         Ok(There {
             state,
             unconfirmed,
+            guard: kept.guard.clone(),
             private: kept.private.clone(),
             is_half_made: kept.is_half_made,
             key: String::new(),
@@ -198,6 +202,7 @@ impl Resource<'_> {
         Ok((!state.is_null()).then(|| There {
             state,
             unconfirmed: None,
+            guard: known.guard.clone(),
             private: answer.private,
             is_half_made: known.is_half_made,
             key: known.key.clone(),
@@ -312,7 +317,8 @@ impl Resource<'_> {
         self.validate(&config).await?;
         let planned = self.plan(None, config).await?;
         let answer = self.apply(key, &planned).await?;
-        self.made(key, None, &planned, &answer).map(Applied::Done)
+        self.apply_result(key, None, &planned, &answer)
+            .map(Applied::Done)
     }
 
     pub(crate) async fn update(
@@ -323,12 +329,17 @@ impl Resource<'_> {
     ) -> Result<Applied, Failure> {
         let config = self.config(properties, &[])?;
         self.validate(&config).await?;
-        let Some(mut there) = self.look(&known).await? else {
+        // A refresh from an inconsistent state may miss the object, which would then be leaked.
+        if known.is_half_made {
+            self.check_replaceable(&known, &config)?;
+        }
+        let Some(mut there) = self.refresh_owned(&known).await? else {
             return Ok(Applied::Gone);
         };
         let planned = self.plan(Some(&there), config).await?;
         match self.preview(Some(&there), &planned) {
             PlannedAction::Replace { because } => {
+                self.check_replaceable(&there, &planned.config)?;
                 // The old object may be deleted first, so its successor must be plannable.
                 if !self.is_moved {
                     self.plan(None, planned.config).await?;
@@ -336,12 +347,12 @@ impl Resource<'_> {
                 Ok(Applied::NeedsReplace { because })
             }
             PlannedAction::Nothing => {
-                there.unconfirmed = None;
+                (there.unconfirmed, there.guard) = (None, None);
                 Ok(Applied::Done(self.known_as(&there)?))
             }
             PlannedAction::Create | PlannedAction::Update { .. } => {
                 let answer = self.apply(key, &planned).await?;
-                self.made(key, Some(&there), &planned, &answer)
+                self.apply_result(key, Some(&there), &planned, &answer)
                     .map(Applied::Done)
             }
         }
@@ -363,11 +374,14 @@ impl Resource<'_> {
     }
 
     pub(crate) async fn delete(&self, key: &str, there: &There) -> Result<Applied, Failure> {
-        // A failed update may have changed an attribute that the provider finds the object by.
-        let refreshed = match there.unconfirmed {
-            Some(_) => self.look(there).await.ok().flatten(),
-            None => None,
+        // An object that cannot be read may still be deletable, so a failed refresh is ignored.
+        let refreshed = match there.unconfirmed.is_some() || there.account().is_some() {
+            true => self.look(there).await.ok().flatten(),
+            false => None,
         };
+        self.check_account(there, refreshed.as_ref())?;
+        // A failed update may have changed an attribute that the provider finds the object by.
+        let refreshed = refreshed.filter(|_| there.unconfirmed.is_some());
         let there = refreshed.as_ref().unwrap_or(there);
         let mut private = there.private.clone();
         if self.session.program.plans_deletions {
@@ -395,7 +409,7 @@ impl Resource<'_> {
             prior: there.state.clone(),
             config: Value::Null,
         };
-        self.deleted(&self.apply(key, &planned).await?)?;
+        self.check_deleted(&self.apply(key, &planned).await?)?;
         // If the report is lost, the object is deleted again.
         self.session.taken(key).await;
         Ok(Applied::Deleted)
@@ -444,6 +458,7 @@ impl Resource<'_> {
             key: there.key.clone(),
             realm: self.realm.written(),
             unconfirmed: unconfirmed.unwrap_or_default(),
+            guard: there.guard.clone(),
         };
         let attributes = match state.to_json() {
             Json::Object(attributes) => attributes,
@@ -475,7 +490,8 @@ impl Resource<'_> {
                 found: secret(),
             });
         }
-        if let Some(properties) = properties {
+        // A tainted object must be recorded even if the provider cannot plan from its state.
+        if let Some(properties) = properties.filter(|_| !there.is_half_made) {
             let config = self.config(properties, &[])?;
             let planned = self.plan(Some(&there), config).await?;
             let block = &self.schema.block;
@@ -492,7 +508,7 @@ impl Resource<'_> {
                 });
             }
             if found.is_empty() {
-                there.unconfirmed = None;
+                (there.unconfirmed, there.guard) = (None, None);
             }
         }
         let made = self.known_as(&there)?;

@@ -13,8 +13,8 @@ pub fn result_faults(block: &Block, planned: &Value, actual: &Value) -> Vec<Stri
     let mut faults = Faults::of(block);
     let at = PropertyPath::default();
     match (planned.is_null(), actual.is_null()) {
-        (true, false) => faults.say(&at, "something is there that was planned to be gone"),
-        (false, true) => faults.say(&at, "nothing is there of what was planned"),
+        (true, false) => faults.say(&at, "the object was planned to be absent, but is present"),
+        (false, true) => faults.say(&at, "the object was planned, but is absent"),
         _ => faults.compare(&at, &block.implied_type(), planned, actual),
     }
     faults.found
@@ -66,19 +66,25 @@ impl Faults<'_> {
         actual: &BTreeMap<String, Value>,
     ) {
         for name in actual.keys().filter(|name| !planned.contains_key(*name)) {
-            self.say(&at.name(name), "it is there and was not planned");
+            self.say(
+                &at.name(name),
+                "the element was not planned, but is present",
+            );
         }
         for (name, planned) in planned {
             match actual.get(name) {
                 Some(actual) => self.compare(&at.name(name), of, planned, actual),
-                None => self.say(&at.name(name), "it was planned and is not there"),
+                None => self.say(&at.name(name), "the element was planned, but is absent"),
             }
         }
     }
 
     fn not_as_planned(&mut self, at: &PropertyPath, planned: &Value, actual: &Value) {
         let (planned, actual) = (self.shown(at, planned), self.shown(at, actual));
-        self.say(at, &format!("{planned} was planned, and it is {actual}"));
+        self.say(
+            at,
+            &format!("{planned} was planned, but the provider returned {actual}"),
+        );
     }
 }
 

@@ -31,6 +31,21 @@ impl Resource<'_> {
         Ok(UNIQUE.into_iter().any(is_said) || changes.all(|(_, was, _)| was.is_null()))
     }
 
+    /// Whether this configuration and `other` read the same values now. Unlike a comparison with the
+    /// stored state, this is not affected by drift.
+    pub(crate) async fn reads_same_object(
+        &self,
+        other: &Resource<'_>,
+        kept: &Kept,
+    ) -> Result<bool, Failure> {
+        let known = self.there(kept).await?;
+        let Some(found) = self.look(&known).await? else {
+            return Ok(false);
+        };
+        let original = other.look(&known).await?;
+        Ok(original.is_some_and(|it| it.state.is_same(&found.state)))
+    }
+
     /// The very object that was kept, where this provider leads; or why that is not there.
     async fn same_object(&self, known: There) -> Result<Result<There, String>, Failure> {
         let before = known.state.to_json();
@@ -89,6 +104,7 @@ impl Resource<'_> {
         let known = There {
             state: self.read_wire(stub.state.as_ref())?,
             unconfirmed: None,
+            guard: None,
             private: stub.private.clone(),
             is_half_made: false,
             key: String::new(),

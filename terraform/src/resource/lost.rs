@@ -10,8 +10,8 @@ use anneal_provider::{CallContext, Failure, FailureClass, Values};
 use super::result::NO_STATE_RETURNED;
 use super::{ID, Resource, There};
 use crate::client::{CallError, Outcome};
-use crate::plan::differences;
-use crate::said::complaint;
+use crate::plan::{differences, storable};
+use crate::said::{complaint, is_authentication_error};
 use crate::value::{Type, Value};
 use crate::wire::{ApplyResourceChangeResponse, IdentityAttribute, ResourceIdentityData};
 
@@ -24,6 +24,8 @@ enum Search {
     Absent,
     /// Why nobody can tell.
     Open(String),
+    /// The provider's credentials were rejected, or the name belongs to another account.
+    Denied(Failure),
 }
 
 impl Resource<'_> {
@@ -58,14 +60,32 @@ impl Resource<'_> {
         };
         let state = self.read_wire(answer.new_state.as_ref())?;
         let has_failed = complaint(&answer.diagnostics).is_some();
-        if state.is_null() && !has_failed {
-            return self.sought(wanted, NO_STATE_RETURNED).await;
+        if state.is_null() && has_failed {
+            return Ok(None);
         }
-        Ok((!state.is_null()).then(|| There {
-            is_half_made: has_failed || !state.is_wholly_known(),
-            state,
+        if state.is_null() {
+            // After a reported success, an object that cannot be found may only be invisible so far.
+            let Some(there) = self.sought(wanted, NO_STATE_RETURNED).await? else {
+                let message = format!("{}: {NO_STATE_RETURNED}", self.provider());
+                return Err(Failure::cannot_tell(message));
+            };
+            return Ok(Some(there));
+        }
+        let config = wanted.and_then(|wanted| self.config(wanted, &[]).ok());
+        let config = config.filter(|_| !has_failed);
+        // The original plan is not stored, but the protocol requires plans to be repeatable.
+        let planned = match &config {
+            Some(config) => self.plan(None, config.clone()).await.ok(),
+            None => None,
+        };
+        let fault = self.inconsistency(planned.as_ref(), &state, &answer);
+        let guarded = config.as_ref().zip(fault.as_ref());
+        Ok(Some(There {
+            state: storable(&self.schema.block, &state),
             unconfirmed: None,
+            guard: guarded.map(|(config, fault)| self.replace_guard(config, fault)),
             private: answer.private,
+            is_half_made: has_failed || fault.is_some(),
             key: key.clone(),
         }))
     }
@@ -115,8 +135,10 @@ impl Resource<'_> {
         let Ok(config) = self.config(wanted, &[]) else {
             return Ok(None);
         };
-        let Search::Found(there) = self.search(wanted, config).await? else {
-            return Ok(None);
+        let there = match self.search(wanted, config).await? {
+            Search::Found(there) => there,
+            Search::Denied(failure) => return Err(failure),
+            Search::Absent | Search::Open(_) => return Ok(None),
         };
         Ok(match there.state.get(ID) {
             Some(Value::String(id)) => Some(id.clone()),
@@ -136,7 +158,7 @@ impl Resource<'_> {
         let config = self.config(wanted, &[])?;
         let mut search = self.search(wanted, config.clone()).await?;
         // If the last resort fails too, a person looks.
-        if matches!(search, Search::Open(_))
+        if matches!(search, Search::Open(_) | Search::Denied(_))
             && let Ok(Some(there)) = self.listed(&config).await
         {
             search = self.if_as_declared(there, wanted, config).await?;
@@ -145,6 +167,7 @@ impl Resource<'_> {
             Search::Found(there) => Ok(Some(there)),
             Search::Absent => Ok(None),
             Search::Open(more) => cannot_tell(&format!("; {more}")),
+            Search::Denied(failure) => cannot_tell(&format!("; the search failed: {failure}")),
         }
     }
 
@@ -166,6 +189,9 @@ impl Resource<'_> {
             (None, Some((key, name))) => match self.find(name, None).await {
                 Ok(Some(there)) if there.state.get(key) == config.get(key) => there,
                 Err(failure) if failure.class == FailureClass::Quota => return Err(failure),
+                Err(failure) if is_authentication_error(&failure.message) => {
+                    return Ok(Search::Denied(failure));
+                }
                 _ => return Ok(Search::Open(format!("nothing is found by its {key}"))),
             },
             (None, None) => {

@@ -2,6 +2,7 @@
 
 use anneal_provider::{Failure, FailureClass, Made, Verdict};
 
+use super::guard::UPDATE_FAILED;
 use super::{Planned, Resource, There};
 use crate::plan::{FailedUpdate, result_faults};
 use crate::said::{class, complained, complaint};
@@ -13,7 +14,7 @@ pub(super) const NO_STATE_RETURNED: &str = "the provider reported success but re
 
 impl Resource<'_> {
     /// The outcome of a create (`before` is `None`) or an update.
-    pub(super) fn made(
+    pub(super) fn apply_result(
         &self,
         key: &str,
         before: Option<&There>,
@@ -25,14 +26,18 @@ impl Resource<'_> {
         let mut there = There {
             state: state.map_err(after_effect)?,
             unconfirmed: None,
+            guard: None,
             private: response.private.clone(),
             is_half_made: before.is_some_and(|it| it.is_half_made),
             key: key.to_owned(),
         };
         let (class, message) = match &error {
             Some(error) => (class(error), format!("{}: {error}", self.provider())),
-            None => match inconsistency(self, planned, &there.state, response) {
-                Some(fault) => (FailureClass::Permanent, self.inconsistent(&fault)),
+            None => match self.inconsistency(Some(planned), &there.state, response) {
+                Some(fault) => (
+                    FailureClass::Permanent,
+                    format!("{}: {fault}", self.provider()),
+                ),
                 None => return self.known_as(&there).map_err(after_effect),
             },
         };
@@ -40,11 +45,10 @@ impl Resource<'_> {
             (None, Some(error)) if there.state.is_null() => {
                 return Err(complained(self.provider(), error));
             }
-            // The object may exist. Creating another one without a probe could leak it.
-            (None, None) if there.state.is_null() => {
-                return Err(Failure::no_verdict(class, message));
-            }
-            (None, _) => there.is_half_made = true,
+            // The engine deletes whatever a create leaves behind, and tries again. Without a verdict
+            // it probes instead, and `lost_create` records the object with a guard.
+            (None, None) => return Err(Failure::no_verdict(class, message)),
+            (None, Some(_)) => there.is_half_made = true,
             (Some(before), _) if there.state.is_null() => {
                 there.state = before.state.clone();
                 there.unconfirmed = before.unconfirmed.clone();
@@ -61,12 +65,16 @@ impl Resource<'_> {
             }
             (Some(_), None) => {}
         }
+        there.guard = before.map(|_| self.replace_guard(&planned.config, UPDATE_FAILED));
         let left = self.known_as(&there).map_err(after_effect)?;
         Err(Failure::left_behind(class, left, message))
     }
 
     /// Succeeds only if the provider confirms that the object is gone.
-    pub(super) fn deleted(&self, response: &ApplyResourceChangeResponse) -> Result<(), Failure> {
+    pub(super) fn check_deleted(
+        &self,
+        response: &ApplyResourceChangeResponse,
+    ) -> Result<(), Failure> {
         if let Some(error) = complaint(&response.diagnostics) {
             let message = format!("{}: {error}", self.provider());
             return Err(Failure::no_verdict(class(&error), message));
@@ -75,42 +83,40 @@ impl Resource<'_> {
         if state.map_err(after_effect)?.is_null() {
             return Ok(());
         }
-        let message = self.inconsistent("the object still has a state after its deletion");
+        let fault = self.inconsistent("the object still has a state after its deletion");
+        let message = format!("{}: {fault}", self.provider());
         Err(Failure::no_verdict(FailureClass::Permanent, message))
+    }
+
+    /// Describes the first way in which a result without errors breaks the protocol. The legacy SDK
+    /// cannot reproduce planned values exactly, so only missing and unknown values count against it.
+    pub(super) fn inconsistency(
+        &self,
+        planned: Option<&Planned>,
+        state: &Value,
+        response: &ApplyResourceChangeResponse,
+    ) -> Option<String> {
+        if state.is_null() {
+            return Some(self.inconsistent(NO_STATE_RETURNED));
+        }
+        if !state.is_wholly_known() {
+            let mut attributes = state.entries().iter();
+            let unknown = attributes.find(|(_, value)| !value.is_wholly_known());
+            let name = unknown.map_or("the state", |(name, _)| name.as_str());
+            return Some(self.inconsistent(&format!("{name} is still unknown")));
+        }
+        let planned = planned.filter(|_| !response.legacy_type_system)?;
+        let faults = result_faults(&self.schema.block, &planned.state, state);
+        faults.first().map(|fault| self.inconsistent(fault))
     }
 
     fn inconsistent(&self, fault: &str) -> String {
         format!(
-            "{}: inconsistent result after apply for {}: {fault}. This is a bug in the provider; \
-             report it to the provider's maintainers",
-            self.provider(),
+            "inconsistent result after apply for {}: {fault}. This is a bug in the provider; report \
+             it to the provider's maintainers",
             self.type_name
         )
     }
-}
-
-/// The first way in which a result without errors breaks the protocol. The legacy SDK cannot
-/// reproduce planned values exactly, so only missing and unknown values count against it.
-fn inconsistency(
-    resource: &Resource<'_>,
-    planned: &Planned,
-    state: &Value,
-    response: &ApplyResourceChangeResponse,
-) -> Option<String> {
-    if state.is_null() {
-        return Some(NO_STATE_RETURNED.to_owned());
-    }
-    if !state.is_wholly_known() {
-        let mut attributes = state.entries().iter();
-        let unknown = attributes.find(|(_, value)| !value.is_wholly_known());
-        let name = unknown.map_or("the state", |(name, _)| name.as_str());
-        return Some(format!("{name} is still unknown"));
-    }
-    if response.legacy_type_system {
-        return None;
-    }
-    let faults = result_faults(&resource.schema.block, &planned.state, state);
-    faults.into_iter().next()
 }
 
 /// Marks a failure that came after the provider acted, so that the object is probed.

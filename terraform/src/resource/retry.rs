@@ -2,8 +2,9 @@
 //!
 //! `plan/unconfirmed.rs` explains why such an object can have two states.
 
-use anneal_provider::Failure;
+use anneal_provider::{Failure, Values};
 
+use super::guard::UPDATE_FAILED;
 use super::{Planned, Resource, There};
 use crate::kept::Kept;
 use crate::plan::{FailedUpdate, prior_for_retry, still_unconfirmed};
@@ -68,6 +69,7 @@ impl Resource<'_> {
         &self,
         kept: &Kept,
         key: &str,
+        wanted: Option<&Values>,
         response: &ApplyResourceChangeResponse,
     ) -> Result<There, Failure> {
         let before = self.there(kept).await?;
@@ -77,9 +79,12 @@ impl Resource<'_> {
         let Some(returned) = state.filter(|it| is_same_schema && !it.is_null()) else {
             return Ok(before);
         };
-        let (state, unconfirmed) = match complaint(&response.diagnostics) {
-            None if returned.is_wholly_known() => (returned, None),
-            _ => {
+        let has_failed = complaint(&response.diagnostics).is_some() || !returned.is_wholly_known();
+        let config = wanted.and_then(|wanted| self.config(wanted, &[]).ok());
+        let config = config.filter(|_| has_failed);
+        let (state, unconfirmed) = match has_failed {
+            false => (returned, None),
+            true => {
                 let update = FailedUpdate {
                     prior: &before.state,
                     planned: None,
@@ -92,6 +97,7 @@ impl Resource<'_> {
         Ok(There {
             state,
             unconfirmed,
+            guard: config.map(|config| self.replace_guard(&config, UPDATE_FAILED)),
             private: response.private.clone(),
             is_half_made: before.is_half_made,
             key: key.to_owned(),

@@ -34,6 +34,9 @@ pub(crate) enum Fault {
     ReturnNull,
     /// Success, with the prior state and without any effect.
     Ignore,
+    /// An error before any effect, with a state that has lost `secret`. With this fault, a changed
+    /// `secret` requires a replacement.
+    FailWithPartialState,
 }
 
 /// What is about to be done.
@@ -69,12 +72,19 @@ pub(crate) async fn fault_of(object: &Value, change: Change) -> Option<Fault> {
         "leave_unknown" => Some(Fault::LeaveUnknown),
         "return_null" => Some(Fault::ReturnNull),
         "ignore" => Some(Fault::Ignore),
+        "fail_with_partial_state" => Some(Fault::FailWithPartialState),
         "wait" => {
             wait(object).await;
             None
         }
         _ => None,
     }
+}
+
+/// The contents of the file `REHEARSAL_MODE`, for faults that do not depend on an object.
+pub(crate) fn mode() -> String {
+    let file = std::env::var_os("REHEARSAL_MODE").unwrap_or_default();
+    std::fs::read_to_string(file).unwrap_or_default()
 }
 
 /// With `fault: replace` nothing can be changed in place as long as the object's file is there.

@@ -4,7 +4,7 @@ use anneal_terraform::schema::{ProviderSchema, Schema};
 use anneal_terraform::value::{Type, Value};
 use anneal_terraform::wire::{
     ApplyResourceChangeRequest, ApplyResourceChangeResponse, AttributePath, ConfigureRequest,
-    Diagnostic, DiagnosticsResponse, DynamicValue, ImportResourceStateRequest,
+    Deferred, Diagnostic, DiagnosticsResponse, DynamicValue, ImportResourceStateRequest,
     ImportResourceStateResponse, ImportedResource, ListResourceEvent, ListResourceRequest,
     PlanResourceChangeRequest, PlanResourceChangeResponse, ReadDataSourceRequest,
     ReadDataSourceResponse, ReadResourceRequest, ReadResourceResponse, ResourceIdentityData,
@@ -15,7 +15,7 @@ use bytes::Bytes;
 use tokio::sync::RwLock;
 
 use crate::cloud::Cloud;
-use crate::fault::{Change, Fault, crash, fault_of, replaces, wait};
+use crate::fault::{Change, Fault, crash, fault_of, mode, replaces, wait};
 use crate::objects::{number, set, settle, text, whole};
 use crate::schemas::{OLD, THING};
 
@@ -83,6 +83,9 @@ impl Provider {
             Ok(config) if text(&config, "token") == Some("wrong") => {
                 problem("the token is wrong", Some("token"))
             }
+            Ok(config) if text(&config, "region") == Some("nowhere") => {
+                problem("unknown region", Some("region"))
+            }
             Ok(config) => {
                 *self.cloud.write().await =
                     Cloud::at(text(&config, "endpoint").unwrap_or_default());
@@ -129,7 +132,8 @@ impl Provider {
             }
             let state = Value::from_state(json.to_string().as_bytes(), &of);
             let state = state.map_err(|error| wrong(error.to_string()))?;
-            Ok(sent(&state, &of))
+            let is_lost = mode() == "null_upgrade";
+            Ok(sent(if is_lost { &Value::Null } else { &state }, &of))
         };
         match upgrade() {
             Ok(upgraded_state) => UpgradeResourceStateResponse {
@@ -144,12 +148,26 @@ impl Provider {
     }
 
     pub(crate) async fn read(&self, request: ReadResourceRequest) -> ReadResourceResponse {
+        let mode = mode();
+        if mode == "defer_read" {
+            return ReadResourceResponse {
+                deferred: Some(Deferred::default()),
+                ..ReadResourceResponse::default()
+            };
+        }
         let found = async {
             let (_, of) = self.schema(&request.type_name)?;
             let state = received(request.current_state.as_ref(), &of)?;
+            if state.is_null() {
+                return Ok(sent(&state, &of));
+            }
             let id = text(&state, "id").unwrap_or_default();
             let there = self.cloud().await.read(id, &state).await;
-            let there = there.map_err(|error| problem(error, None))?;
+            let mut there = there.map_err(|error| problem(error, None))?;
+            if let (Some(there), Some(account)) = (&mut there, mode.strip_prefix("account=")) {
+                let arn = format!("arn:aws:rehearsal::{account}:{id}");
+                set(there, "arn", Value::String(arn));
+            }
             Ok(sent(&there.unwrap_or(Value::Null), &of))
         };
         let (new_state, diagnostics) = match found.await {
@@ -173,8 +191,14 @@ impl Provider {
             if !prior.is_null() && request.prior_private != PRIVATE {
                 return Err(problem("what belongs to the state is lost", None));
             }
-            if planned.is_null() {
-                return Ok((planned, Vec::new(), of));
+            if planned.is_null() || mode() == "null_plan" {
+                return Ok((Value::Null, Vec::new(), of));
+            }
+            if text(&planned, "fault") == Some("fail_with_partial_state@update")
+                && !prior.is_null()
+                && prior.get("secret") != planned.get("secret")
+            {
+                return Ok((planned, vec![path("secret")], of));
             }
             if prior.is_null() && text(&planned, "fault") == Some("reject_create") {
                 return Err(problem("rehearsed: cannot plan a new object", None));
@@ -208,7 +232,7 @@ impl Provider {
                 planned_state: sent(&planned, &of),
                 requires_replace,
                 planned_private: PLANNED.into(),
-                legacy_type_system: request.type_name == OLD,
+                legacy_type_system: is_legacy(&request.type_name),
                 ..PlanResourceChangeResponse::default()
             },
             Err(diagnostics) => PlanResourceChangeResponse {
@@ -231,8 +255,7 @@ impl Provider {
             new_state,
             private: PRIVATE.into(),
             diagnostics,
-            legacy_type_system: request.type_name == OLD
-                || std::env::var_os("REHEARSAL_LEGACY").is_some(),
+            legacy_type_system: is_legacy(&request.type_name),
             new_identity: None,
         }
     }
@@ -259,6 +282,14 @@ impl Provider {
             Some(Fault::CrashBefore) => crash(),
             Some(Fault::FailWithPlan) => {
                 return Ok((sent(&state, &of), problem("rehearsed: upload failed", None)));
+            }
+            Some(Fault::FailWithPartialState) => {
+                let mut partial = prior.clone();
+                set(&mut partial, "secret", Value::Null);
+                return Ok((
+                    sent(&partial, &of),
+                    problem("rehearsed: upload failed", None),
+                ));
             }
             Some(Fault::Ignore) => return Ok((sent(&prior, &of), Vec::new())),
             _ => {}
@@ -354,6 +385,7 @@ impl Provider {
         request: ImportResourceStateRequest,
     ) -> ImportResourceStateResponse {
         let id = match &request.identity {
+            _ if mode() == "reject_import" => Err(problem("ExpiredToken: log in again", None)),
             Some(identity) => self.id_of(identity).await,
             None if std::env::var("REHEARSAL_IDENTITY").is_ok_and(|said| said == "name") => {
                 let named = [("name".to_owned(), Value::String(request.id))];
@@ -441,6 +473,10 @@ fn give_unknown(planned: &mut Value, config: &Value, is_new: bool) {
     {
         set(address, "code", Value::Unknown);
     }
+}
+
+fn is_legacy(type_name: &str) -> bool {
+    type_name == OLD || std::env::var_os("REHEARSAL_LEGACY").is_some()
 }
 
 fn identity_type() -> Type {

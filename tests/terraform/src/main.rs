@@ -8,7 +8,8 @@
 //! | `REHEARSAL_IDENTITY` | `none`: it can't say by what objects are known for good; `name`: neither, and it imports them by their names; `listed`: neither, and it lists them |
 //! | `REHEARSAL_TYPES` | so many more resource types, for schemas as large as those of the largest clouds |
 //! | `REHEARSAL_CREDENTIALS` | a file that is read at configuration; once its contents change, calls fail to authenticate |
-//! | `REHEARSAL_LEGACY` | if set, results of apply claim to come from the legacy SDK |
+//! | `REHEARSAL_LEGACY` | if set, plans and results claim to come from the legacy SDK |
+//! | `REHEARSAL_MODE` | a file that is read at every call: `null_plan`, `defer_read`, `null_upgrade`, `reject_import`, or `account=ID` for the account in ARNs |
 //! | `REHEARSAL_SCHEMA_VERSION` | the schema version of `rehearsal_thing`; 1 by default |
 //! | `REHEARSAL_CALLS` | a file that gets a line for each call: the process, and the method |
 //!

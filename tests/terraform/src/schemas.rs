@@ -92,6 +92,7 @@ fn thing(protocol: u32) -> Schema {
             },
         ),
         ("password_length", number(By::Provider)),
+        ("arn", text(By::Provider)),
         ("fault", text(By::Optional)),
         ("while_file", text(By::Optional)),
     ]);

@@ -78,47 +78,47 @@ fn what_was_known_is_as_planned() {
         (
             json!({"name": "x"}),
             json!({"name": "y"}),
-            r#"name: "x" was planned, and it is "y""#,
+            r#"name: "x" was planned, but the provider returned "y""#,
         ),
         (
             json!({"name": null}),
             json!({"name": "y"}),
-            r#"name: null was planned, and it is "y""#,
+            r#"name: null was planned, but the provider returned "y""#,
         ),
         (
             json!({"tags": {"a": "1"}}),
             json!({"tags": {}}),
-            "tags.a: it was planned and is not there",
+            "tags.a: the element was planned, but is absent",
         ),
         (
             json!({"tags": {}}),
             json!({"tags": {"a": "1"}}),
-            "tags.a: it is there and was not planned",
+            "tags.a: the element was not planned, but is present",
         ),
         (
             json!({"any": {"a": 1}}),
             json!({"any": {"a": 2}}),
-            "any.a: 1 was planned, and it is 2",
+            "any.a: 1 was planned, but the provider returned 2",
         ),
         (
             json!({"list": [{"id": "1"}]}),
             json!({"list": []}),
-            r#"list: [{"id":"1"}] was planned, and it is []"#,
+            r#"list: [{"id":"1"}] was planned, but the provider returned []"#,
         ),
         (
             set(&["?"]),
             set(&["1", "2"]),
-            r#"set: [{"id":null,"port":"1"}] was planned, and it is [{"id":"1","port":"1"},{"id":"2","port":"1"}]"#,
+            r#"set: [{"id":null,"port":"1"}] was planned, but the provider returned [{"id":"1","port":"1"},{"id":"2","port":"1"}]"#,
         ),
         (
             json!({"name": "x"}),
             json!(null),
-            "nothing is there of what was planned",
+            "the object was planned, but is absent",
         ),
         (
             json!(null),
             json!({"name": "x"}),
-            "something is there that was planned to be gone",
+            "the object was planned to be absent, but is present",
         ),
     ] {
         let found = result_faults(&schema(), &value(&planned), &value(&actual));

@@ -7,4 +7,5 @@ mod previews;
 mod programs;
 mod replacing;
 mod results;
+mod safety;
 mod stage;

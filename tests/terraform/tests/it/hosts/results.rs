@@ -9,6 +9,7 @@ use super::stage::{Stage, install};
 
 const LEGACY: &[(&str, &str)] = &[("REHEARSAL_LEGACY", "1")];
 const UP: &[&str] = &["up", "stack.yaml"];
+const INCONSISTENT: &str = "inconsistent result after apply for rehearsal_thing: ";
 const UPDATE: &[&str] = &["stack", "update", "stack", "-f", "stack.yaml"];
 
 impl Stage {
@@ -35,6 +36,11 @@ impl Stage {
         let up = self.anneal().run(UP);
         assert_eq!(up.code, 3, "{up:?}");
         assert!(up.err.contains(message), "{up:?}");
+    }
+
+    /// The numbers of objects that were created and deleted.
+    fn created_and_deleted(&self) -> (usize, usize) {
+        (self.made().len(), self.deleted().len())
     }
 
     /// Waits until the resource has failed `count` attempts.
@@ -116,14 +122,79 @@ fn result_of_an_update_that_outlives_its_engine_is_kept() {
 }
 
 #[test]
-fn inconsistent_create_fails_and_taints_the_object() {
+fn inconsistent_create_keeps_the_object_until_the_operator_marks_it() {
+    for (variables, fault) in [(&[][..], "inconsistent"), (LEGACY, "leave_unknown")] {
+        let stage = Stage::new(1, variables);
+        stage.enable_fault();
+        stage.declare_faulty(fault, "value: 1");
+        stage.up_fails_with(INCONSISTENT);
+        stage.anneal().ok(&["resource", "retry", "stack", "it"]);
+        stage.up_fails_with("anneal resource mark");
+        assert_eq!(stage.created_and_deleted(), (1, 0));
+
+        stage.disable_fault();
+        for verb in ["mark", "retry"] {
+            stage.anneal().ok(&["resource", verb, "stack", "it"]);
+        }
+        stage.converges("stack");
+        assert_eq!(stage.created_and_deleted(), (2, 1));
+    }
+}
+
+#[test]
+fn object_of_an_inconsistent_create_is_replaced_once_per_change_and_can_be_deleted() {
     let stage = Stage::new(1, &[]);
     stage.enable_fault();
-    stage.declare_faulty("inconsistent", "value: 1");
-    stage.up_fails_with("inconsistent result after apply for rehearsal_thing: name: ");
-    stage.disable_fault();
+    for value in [1, 2, 2] {
+        stage.declare_faulty("inconsistent", &format!("value: {value}"));
+        stage.up_fails_with(INCONSISTENT);
+    }
+    assert_eq!(stage.created_and_deleted(), (2, 1));
+    let delete = ["stack", "delete", "stack", "--wait=90s"];
+    stage.anneal().ok(&delete);
+    assert_eq!(stage.created_and_deleted(), (2, 2));
+}
+
+#[test]
+fn inconsistent_successor_does_not_delete_its_predecessor() {
+    let stage = Stage::new(1, &[]);
+    let declare = |properties: &str| {
+        let policy = "replacement_policy: create_first";
+        let properties = format!("properties: {{ name: it, {properties} }}");
+        let resource = format!("  it: {{ type: rehearsal_thing, {policy}, {properties} }}\n");
+        stage.declare("stack", &resource);
+    };
+    declare("place: here");
     stage.anneal().ok(UP);
-    assert_eq!((stage.made().len(), stage.deleted().len()), (2, 1));
+    declare("place: there, fault: inconsistent");
+    stage.up_fails_with(INCONSISTENT);
+    assert_eq!(stage.created_and_deleted(), (2, 0));
+}
+
+#[test]
+fn retry_of_a_failed_update_does_not_replace_the_object() {
+    let stage = Stage::new(1, &[]);
+    let fault = "fail_with_partial_state@update";
+    stage.declare_faulty(fault, "secret: hush-hush, value: 1");
+    stage.anneal().ok(UP);
+    stage.enable_fault();
+    stage.declare_faulty(fault, "secret: hush-hush, value: 2");
+    stage.up_fails_with("the provider now plans a replacement");
+    assert_eq!(stage.created_and_deleted(), (1, 0));
+}
+
+#[test]
+fn create_without_a_state_is_not_repeated_when_no_object_is_found() {
+    let stage = Stage::new(1, &[]);
+    stage.enable_fault();
+    stage.declare_faulty("ignore@create", "value: 1");
+    let anneal = stage.anneal();
+    anneal.ok(&["stack", "create", "stack", "-f", "stack.yaml"]);
+    stage.is_explained(&["stack", "explain", "stack"], &["resource resolve"]);
+    stage.disable_fault();
+    anneal.ok(&["resource", "resolve", "stack", "it", "--absent"]);
+    stage.converges("stack");
+    assert_eq!(stage.created_and_deleted(), (1, 0));
 }
 
 #[test]

@@ -1,0 +1,52 @@
+//! Detects credentials that now belong to another AWS account.
+//!
+//! Many AWS objects are identified by name. In another account, the provider finds an unrelated object
+//! with that name, and would update or delete it.
+
+use anneal_provider::{Failure, FailureClass};
+
+use super::{Resource, There};
+use crate::value::Value;
+
+/// The position of the account in `arn:PARTITION:SERVICE:REGION:ACCOUNT:RESOURCE`.
+const ARN_ACCOUNT_FIELD: usize = 4;
+
+impl There {
+    /// The account in the object's ARN. Some ARNs, such as those of S3 buckets, have none.
+    pub(super) fn account(&self) -> Option<&str> {
+        let Value::String(arn) = self.state.get("arn")? else {
+            return None;
+        };
+        let account = arn.split(':').nth(ARN_ACCOUNT_FIELD);
+        account.filter(|it| !it.is_empty())
+    }
+}
+
+impl Resource<'_> {
+    /// Refreshes an object that the stack owns. `None`: the object is gone.
+    pub(crate) async fn refresh_owned(&self, known: &There) -> Result<Option<There>, Failure> {
+        let found = self.look(known).await?;
+        self.check_account(known, found.as_ref())?;
+        Ok(found)
+    }
+
+    /// Fails if a refresh of `known` has found an object of another account.
+    pub(super) fn check_account(
+        &self,
+        known: &There,
+        found: Option<&There>,
+    ) -> Result<(), Failure> {
+        match (known.account(), found.and_then(There::account)) {
+            (Some(expected), Some(actual)) if expected != actual => {
+                let message = format!(
+                    "{}: this {} belongs to account {expected}, but the provider found an object of \
+                     account {actual}. Restore the credentials for account {expected}",
+                    self.provider(),
+                    self.type_name
+                );
+                Err(Failure::nothing_done(FailureClass::Transient, message))
+            }
+            _ => Ok(()),
+        }
+    }
+}
