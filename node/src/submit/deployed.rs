@@ -90,9 +90,12 @@ impl DeployedGroups for DeployedStack<'_> {
             let ids = self.stored.ids(self.now.id, &format!("{group}/{member}"));
             ids.into_iter().map(move |id| (id, member))
         });
+        let paths = members
+            .iter()
+            .map(|member| (format!("{group}/{member}"), member));
         let mut references = MemberReferences::default();
         // As in Heat, a reference that several members share means the first of them.
-        for (reference, member) in shown.chain(stored_ids) {
+        for (reference, member) in shown.chain(stored_ids).chain(paths) {
             let entry = references.members.entry(reference);
             entry.or_insert_with(|| member.clone());
         }

@@ -1,5 +1,6 @@
 //! Heat's groups: which members one has, and what each is to be. Knows values, not how members are compiled.
 
+mod adoption;
 mod auto_scaling;
 mod deployed;
 mod removal;
@@ -10,16 +11,14 @@ use std::sync::LazyLock;
 
 use serde_json::{Value as Json, json};
 
+pub use self::adoption::note_group;
 pub(super) use self::auto_scaling::keep_across_rollback;
 pub(crate) use self::deployed::{Deployed, former_names};
 pub use self::deployed::{DeployedGroups, MemberHealth, MemberReferences};
 pub(super) use self::removal::REMOVAL_POLICIES;
 pub use self::removal::reference_text;
-use self::scale::SCALED_TO;
 pub use self::scale::{LastScaling, Scale};
-use super::batches::{Batches, ROLLED, check_policy};
-use super::expand::KEPT;
-use crate::definition::{ParameterValue, ParameterValues};
+use super::batches::{Batches, check_policy};
 use crate::schema::{Constraint, Kind, PropertySchema, TypeSchema};
 use crate::value::{Call, Entries, Value};
 
@@ -32,45 +31,6 @@ pub(crate) enum Group {
     Chain,
     /// As many alike as its scaling policies say.
     AutoScaling,
-}
-
-/// Members of a group that was made elsewhere have smaller numbers: each one that is missing is kept as removed.
-const NUMBERS: usize = 100_000;
-
-/// Notes among the parameter values what a group was elsewhere: it had members of these names. Gives the names that they have here, in
-/// the same order.
-pub fn note_group(
-    values: &mut ParameterValues,
-    group: &str,
-    type_name: &str,
-    members: &[String],
-) -> Vec<String> {
-    let (kept, names) = match Group::named(type_name) {
-        Some(Group::Resource) => {
-            let numbers = members.iter().filter_map(|name| name.parse().ok());
-            let there: BTreeSet<usize> = numbers.filter(|number| *number < NUMBERS).collect();
-            let all = there.last().map_or(0, |last| last + 1);
-            let removed = (0..all).filter(|number| !there.contains(number));
-            let removed: BTreeSet<String> = removed.map(|number| number.to_string()).collect();
-            let kept = json!({ "count": members.len(), "removed": removed, ROLLED: null });
-            (kept, members.to_vec())
-        }
-        Some(Group::AutoScaling) => {
-            let names = (0..members.len()).map(|number| number.to_string());
-            (
-                json!({ SCALED_TO: members.len(), ROLLED: null }),
-                names.collect(),
-            )
-        }
-        Some(Group::Chain) | None => return members.to_vec(),
-    };
-    let kept = ParameterValue {
-        value: kept,
-        hidden: true,
-        given: false,
-    };
-    values.insert(format!("{KEPT}{group}"), kept);
-    names
 }
 
 /// What a group is to have.

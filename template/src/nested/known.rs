@@ -3,8 +3,9 @@
 
 use serde_json::{Value as Json, json};
 
+use super::Nest;
 use super::expand::{KEPT, KNOWN, KNOWN_AT, KNOWN_ATTRIBUTE, REFUSED, SCALED};
-use super::group::keep_across_rollback;
+use super::group::{Group, keep_across_rollback};
 use crate::definition::{CompiledResource, ParameterValue, ParameterValues};
 use crate::value::Value;
 
@@ -173,6 +174,30 @@ pub(super) fn keep_group_state(
             values.insert(name.clone(), value.clone());
         }
     }
+}
+
+/// Rejects a `count` that another resource has resolved to null, if the default of 1 would then
+/// delete members. A missing attribute is not a request to shrink the group.
+pub(super) fn check_deferred_count(
+    nest: &Nest,
+    previous: Option<&ParameterValues>,
+    path: &str,
+) -> Result<(), String> {
+    let count = |prefix: &str| {
+        previous?
+            .get(&format!("{prefix}{path}"))?
+            .value
+            .get("count")
+    };
+    let members = count(KEPT).and_then(Json::as_u64).unwrap_or(0);
+    let is_null = count(KNOWN).is_some_and(Json::is_null);
+    if matches!(nest, Nest::Group(Group::Resource)) && is_null && members > 1 {
+        return Err(format!(
+            "`count` resolved to null, which would shrink the group from {members} members to 1; \
+             check the attribute that `count` refers to"
+        ));
+    }
+    Ok(())
 }
 
 /// Forgets what was refused: whoever declares a stack again may have mended why.

@@ -86,6 +86,18 @@ impl Numbers {
     }
 }
 
+/// Adds to `kept` the state of an exported group whose members have these ascending `numbers`.
+pub(super) fn adopt(numbers: Vec<u64>, kept: &mut Json) {
+    let numbers = Numbers {
+        next: numbers.last().map_or(0, |last| last + 1),
+        members: numbers,
+    };
+    kept[SCALED_TO] = numbers.members.len().into();
+    kept["size"] = numbers.members.len().into();
+    kept["first"] = numbers.first().into();
+    numbers.write(kept);
+}
+
 pub(super) fn members(given: &Given<'_>, before: &Before<'_>) -> Found<Members> {
     let (min, max) = (given.size("min_size")?, given.size("max_size")?);
     let (min, max) = (min.unwrap_or(0), max.unwrap_or(usize::MAX));
@@ -100,7 +112,14 @@ pub(super) fn members(given: &Given<'_>, before: &Before<'_>) -> Found<Members> 
     let member = given.resource("resource")?;
     let kept = Kept(before.kept);
     let asked = requested_size(&kept, wanted).unwrap_or(min);
-    let size = asked.clamp(min, max);
+    let is_new_request = kept.number(SCALED_TO).is_some()
+        || wanted.is_some_and(|wanted| Some(wanted as u64) != kept.number("wanted"));
+    // Members that a higher `min_size` added stay when it is lowered again, as in Heat.
+    let size = match kept.number("size") {
+        Some(present) if !is_new_request => asked.max(present as usize),
+        _ => asked,
+    };
+    let size = size.clamp(min, max);
     check_count("min_size", size, before)?;
     let mut numbers = Numbers::read(&kept);
     numbers.resize(size, before)?;
@@ -152,7 +171,7 @@ pub(in crate::nested) fn keep_across_rollback(earlier: &mut Map<String, Json>, p
     let restored = Json::Object(earlier.clone());
     let next = Numbers::read(&Kept(Some(present))).next;
     if next > Numbers::read(&Kept(Some(&restored))).next {
-        // The keys keep the order of `members`: stored values are compared as bytes.
+        // Keep the key order that `members` writes, because stored values are compared as bytes.
         let last = earlier.shift_remove(LAST_SCALING);
         earlier.insert(NEXT.to_owned(), next.into());
         if restored["size"] == 0 {

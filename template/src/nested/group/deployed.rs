@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::definition::ParameterValues;
-use crate::nested::expand::KEPT;
 use crate::tree::NodeRef;
 
 /// The health of a group member. A shrinking group removes the lowest variant first.
@@ -23,7 +22,7 @@ pub enum MemberHealth {
 /// The references by which `removal_policies` can name the members of a deployed group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberReferences {
-    /// Member names by reference: the values of `refs_map`, and physical ids.
+    /// Member names by reference: the values of `refs_map`, physical ids, and paths.
     pub members: BTreeMap<String, String>,
     /// The entries of `removal_policies` in the deployed revision.
     pub listed: BTreeSet<String>,
@@ -50,11 +49,16 @@ pub(crate) struct Deployed<'a> {
 }
 
 impl Deployed<'_> {
-    /// Returns the path under which the previous revision stores the group at `path`. The paths
-    /// differ if `moved` renames the group or a resource that contains it.
-    pub(crate) fn stored_path(&self, path: &str, previous: Option<&ParameterValues>) -> String {
+    /// Returns the path under which `previous` stores the `prefix` value of the resource at `path`.
+    /// The paths differ if `moved` renames the resource or one that contains it.
+    pub(crate) fn stored_path(
+        &self,
+        prefix: &str,
+        path: &str,
+        previous: Option<&ParameterValues>,
+    ) -> String {
         let is_stored = |path: &String| {
-            previous.is_some_and(|values| values.contains_key(&format!("{KEPT}{path}")))
+            previous.is_some_and(|values| values.contains_key(&format!("{prefix}{path}")))
         };
         let (outermost, rest) = path.split_at(path.find('/').unwrap_or(path.len()));
         let former = |name: &&str| Some(self.former_names?.get(*name)?.as_str());

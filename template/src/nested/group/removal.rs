@@ -10,6 +10,8 @@ use crate::value::Value;
 
 /// The property that lists the members to remove.
 pub(in crate::nested) const REMOVAL_POLICIES: &str = "removal_policies";
+/// The only key of a removal policy.
+const RESOURCE_LIST: &str = "resource_list";
 /// The key under which a group stores [`Removals::resolved`].
 pub(super) const RESOLVED: &str = "resolved";
 
@@ -30,7 +32,8 @@ pub(super) struct Removals {
 
 /// Chooses the `count` members of a group. As in Heat, an entry is a member name or a reference.
 pub(super) fn apply(given: &Given<'_>, count: usize, before: &Before<'_>) -> Found<Removals> {
-    let entries = entries(given)?;
+    let mut removals = Removals::default();
+    let entries = entries(given, &mut removals.warnings)?;
     let is_secret = given.0.get(REMOVAL_POLICIES).is_some_and(Value::is_marked);
     let label = |entry: &str| match is_secret {
         true => "a hidden entry".to_owned(),
@@ -42,7 +45,6 @@ pub(super) fn apply(given: &Given<'_>, count: usize, before: &Before<'_>) -> Fou
         .filter(|name| !was_removed.contains(name))
         .take(kept.number("count").unwrap_or(0) as usize)
         .collect();
-    let mut removals = Removals::default();
     let mode = given.known("removal_policies_mode")?;
     if mode.as_ref().and_then(Json::as_str) != Some("update") {
         removals.removed.clone_from(&was_removed);
@@ -63,6 +65,14 @@ pub(super) fn apply(given: &Given<'_>, count: usize, before: &Before<'_>) -> Fou
     {
         let references = deployed.references(before.path, &existing);
         unmatched.retain(|entry| !removals.match_reference(entry, &references, &label(entry)));
+    }
+    // A reference without a recorded member may belong to any removed name: exports and older
+    // stacks have no such records. Reusing the name would delete the highest member.
+    let is_unresolved = |entry: &String| {
+        entry.parse::<usize>().is_err() && !removals.resolved.contains_key(&digest(entry))
+    };
+    if entries.iter().any(is_unresolved) {
+        removals.removed.extend(was_removed);
     }
     removals.choose_members(count, &unmatched);
     for entry in &unmatched {
@@ -125,14 +135,21 @@ fn all_names() -> impl Iterator<Item = String> {
     (0_usize..).map(|index| index.to_string())
 }
 
-fn entries(given: &Given<'_>) -> Found<BTreeSet<String>> {
+fn entries(given: &Given<'_>, warnings: &mut Vec<String>) -> Found<BTreeSet<String>> {
     let policies = given.known(REMOVAL_POLICIES)?;
     let mut entries = BTreeSet::new();
     for policy in policies.iter().filter_map(Json::as_array).flatten() {
-        let Some(listed) = policy.get("resource_list").and_then(Json::as_array) else {
-            let message = "each is a map with a `resource_list` of names".to_owned();
+        let Some(listed) = policy.get(RESOURCE_LIST).and_then(Json::as_array) else {
+            let message = "each policy must be a map whose `resource_list` is a list".to_owned();
             return Err((REMOVAL_POLICIES, message));
         };
+        // These are not errors, because a deployed template that has them must still compile.
+        if policy.as_object().is_some_and(|keys| keys.len() > 1) {
+            warnings.push("keys other than `resource_list` are ignored".to_owned());
+        }
+        if listed.contains(&Json::Null) {
+            warnings.push("a null entry of `resource_list` removes nothing".to_owned());
+        }
         entries.extend(listed.iter().filter_map(reference_text));
     }
     Ok(entries)

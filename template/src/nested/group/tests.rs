@@ -1,7 +1,8 @@
 mod selection;
 
-use super::scale::SCALED_MS;
+use super::scale::{SCALED_MS, SCALED_TO};
 use super::*;
+use crate::definition::{ParameterValue, ParameterValues};
 
 fn members(group: Group, properties: Json, policy: Json, kept: Option<&Json>) -> Members {
     let Value::Map(properties) = Value::from_json(&properties) else {

@@ -200,3 +200,52 @@ fn reference_that_was_already_listed_removes_nothing() {
     let by_name = stack.remove(2, &["ref-0", "0"], "append", Some(&kept));
     assert_eq!((&*names(&by_name), by_name.warnings.len()), ("1 2", 0));
 }
+
+#[test]
+fn lowering_min_size_keeps_the_members() {
+    let with_min = |min: u64, kept: Option<&Json>| {
+        let properties = json!({"resource": {"type": "T"}, "min_size": min, "max_size": 9});
+        members(Group::AutoScaling, properties, Json::Null, kept)
+    };
+    let raised = with_min(4, Some(&with_min(1, None).kept));
+    let lowered = with_min(1, Some(&raised.kept));
+    assert_eq!(names(&lowered), "0 1 2 3");
+    assert_eq!(with_min(1, Some(&lowered.kept)), lowered);
+}
+
+#[test]
+fn update_mode_keeps_removed_names_while_a_reference_is_unresolved() {
+    let stack = FakeStack::default();
+    let without_record = stack.remove(2, &["0"], "update", Some(&resource_group(3)));
+    let unchanged = stack.remove(2, &["ref-0"], "update", Some(&without_record.kept));
+    assert_eq!(unchanged.kept, without_record.kept);
+    let cleared = stack.remove(2, &[], "update", Some(&unchanged.kept));
+    assert_eq!(names(&cleared), "0 1");
+}
+
+#[test]
+fn unknown_policy_key_and_null_entry_warn() {
+    let properties = json!({
+        "resource_def": {"type": "T"},
+        "removal_policies": [{"resource_list": [null], "resources": ["0"]}],
+    });
+    let warnings = members(Group::Resource, properties, Json::Null, None).warnings;
+    assert!(warnings[0].contains("keys other than"), "{warnings:?}");
+    assert!(warnings[1].contains("null entry"), "{warnings:?}");
+}
+
+#[test]
+fn adopted_group_keeps_its_member_numbers_even_if_its_type_is_unknown() {
+    let exported = ["10", "2", "7"].map(str::to_owned);
+    for type_name in ["OS::Heat::AutoScalingGroup", ""] {
+        let mut values = ParameterValues::new();
+        assert_eq!(note_group(&mut values, "g", type_name, &exported), exported);
+        let (stack, kept) = (FakeStack::default(), &values["$group.g"].value);
+        let adopted = stack.try_resize(1, Some(kept)).unwrap();
+        assert_eq!(names(&adopted), "2 7 10");
+        assert_eq!(names(&stack.resize(4, &adopted)), "2 7 10 11");
+        if type_name.is_empty() {
+            assert_eq!(names(&stack.remove(3, &[], "append", Some(kept))), "2 7 10");
+        }
+    }
+}
