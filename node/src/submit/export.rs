@@ -150,7 +150,8 @@ fn within_each_other<'a>(
 ) -> Map<String, Value> {
     let mut all = Value::Null;
     // Whatever others are within comes before them.
-    for (path, resource) in resources {
+    // A path with `//` is a group's internal resource, such as a pause, and not a member.
+    for (path, resource) in resources.filter(|(path, _)| !path.contains("//")) {
         let mut place = &mut all;
         for (depth, name) in path.split('/').enumerate() {
             if depth > 0 {
@@ -178,6 +179,21 @@ fn says_nothing(value: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn internal_resources_of_a_group_are_not_members() {
+        let data = r#"{
+            "template": {"resources": {"g": {"type": "OS::Heat::AutoScalingGroup"}}},
+            "resources": {"g": {}, "g//pause1": {"resource_id": "p"}, "g/3": {"resource_id": "s"}}
+        }"#;
+        let text = Text {
+            name: "web.json".to_owned(),
+            data: data.into(),
+        };
+        let imports = Export::read(&text).unwrap().left().imports;
+        let names: Vec<&str> = imports.iter().map(|import| &*import.resource).collect();
+        assert_eq!(names, ["g/3"]);
+    }
 
     #[test]
     fn what_heat_exports_is_taken_apart() {
@@ -224,7 +240,7 @@ mod tests {
         let known: Vec<(&str, &[u8])> = left.known.iter().map(|(k, v)| (&**k, &**v)).collect();
         let secret: &[u8] = b"{\"value\":\"x\"}";
         assert_eq!(known, [("deployed", &b"{}"[..]), ("secret", secret)]);
-        assert!(left.groups.keys().eq(["$group.scaled"]));
+        assert!(left.groups.keys().eq(["$group.group", "$group.scaled"]));
         let environment = export.environment("e").unwrap();
         let environment: Value = serde_json::from_slice(&environment.data).unwrap();
         let said = serde_json::json!({"parameters": {"size": 2}, "resource_registry": {}});

@@ -32,7 +32,7 @@ use super::{
     reading::{StackNow, Stored},
     receive::{Received, Text},
     refusal::{self, Invalid, Refused},
-    renamed::note_renamed,
+    renamed::{check_deferred, note_renamed},
     stage, stored, suspend,
 };
 
@@ -173,7 +173,10 @@ impl Compiler {
         check_declared(&imports, &declared)?;
         let mut difference = match &base {
             None => difference::from_nothing(declared),
-            Some(now) => difference::from_now(stored, now, declared),
+            Some(now) => {
+                check_deferred(stored, now, &left.moved, &declared.awaiting)?;
+                difference::from_now(stored, now, declared)
+            }
         };
         difference.imports = imports;
         if let Some(now) = &base {

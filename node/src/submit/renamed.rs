@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::{
     define::NothingKnown,
-    reading::{StackNow, Stored},
+    reading::{StackNow, Stored, each_desired},
     refusal::Refused,
 };
 
@@ -70,6 +70,32 @@ pub(crate) fn note_renamed(
             && let Some(names) = alike.get_mut(&identity)
         {
             definition.policy.moved_from = names.pop();
+        }
+    }
+    Ok(())
+}
+
+/// Refuses to rename a group or template while its contents are unknown. They would have no new
+/// names to move to, and would be deleted.
+pub(super) fn check_deferred(
+    stored: &dyn Stored,
+    now: &StackNow,
+    moved: &Moved,
+    deferred: &[String],
+) -> Result<(), Refused> {
+    for (old, new) in moved.iter().filter(|(_, new)| deferred.contains(new)) {
+        let mut has_members = false;
+        each_desired(stored, now.id, |name, _| {
+            let inside = name
+                .strip_prefix(old.as_str())
+                .and_then(|it| it.strip_prefix('/'));
+            has_members |= inside.is_some_and(|inside| !inside.starts_with('/'));
+        });
+        if has_members {
+            return Err(Refused::Argument(format!(
+                "cannot rename {old} to {new}: its contents depend on a value that is not known \
+                 yet; rename it and change its properties in separate updates"
+            )));
         }
     }
     Ok(())

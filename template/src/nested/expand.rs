@@ -10,7 +10,7 @@ use super::cost::{member_bytes, member_count};
 use super::cycle::{depth_error, include_cycle};
 use super::group::{Before, Group, Member, REMOVAL_POLICIES};
 use super::join::{self, Has, Joint, references_in};
-use super::known::keep_group_state;
+use super::known::{check_deferred_count, keep_group_state};
 use super::template::{Loaded, output};
 use super::{Around, HIDDEN_WITHIN, LEVELS, Level, Nest};
 use crate::body::write_text;
@@ -203,7 +203,12 @@ impl<'a> ResourceCompiler<'a, '_> {
             return None;
         }
         let name = format!("{KNOWN}{}", stem.name);
-        let known = self.around.previous.and_then(|values| values.get(&name));
+        let (previous, deployed) = (self.around.previous, self.around.deployed);
+        let path = deployed.stored_path(KNOWN, &stem.name, previous);
+        let known = previous.and_then(|values| values.get(&format!("{KNOWN}{path}")));
+        if let Err(message) = check_deferred_count(nest, previous, &path) {
+            self.tell(stem, "count", message);
+        }
         let given = known.and_then(|known| known.value.as_object());
         let is_all = given.is_some_and(|known| awaited.keys().all(|name| known.contains_key(name)));
         let known = known.filter(|_| is_all);
@@ -372,7 +377,7 @@ impl<'a> ResourceCompiler<'a, '_> {
     ) -> Option<Has> {
         let name = format!("{KEPT}{}", stem.name);
         let (previous, deployed) = (self.around.previous, self.around.deployed);
-        let path = deployed.stored_path(&stem.name, previous);
+        let path = deployed.stored_path(KEPT, &stem.name, previous);
         let kept = previous.and_then(|values| values.get(&format!("{KEPT}{path}")));
         let before = Before {
             kept: kept.map(|kept| &kept.value),
