@@ -128,16 +128,22 @@ fn news(
         let why = "a value that says which resources there are".to_owned();
         return Ok(Some((prepared.difference, why)));
     }
+    // Suspended servers are idle, so a monitor would scale them away. Heat refuses these signals.
+    if now.options.suspended {
+        return Ok(None);
+    }
     let activity = StackActivity {
         replica,
         stack: now.id,
+        revision: now.revision,
     };
     let revision = now.revision.0 + 1;
     let Some(accepted) = scaling::accept(&policies, &before, &activity, revision)? else {
         return Ok(None);
     };
     let why = format!("scaling policy {}", accepted.policies.join(", "));
-    match compile_again(compiler, replica, now.clone(), accepted.scaled, header) {
+    let prepared = compile_again(compiler, replica, now.clone(), accepted.scaled, header);
+    match prepared.and_then(|prepared| check_unprotected(replica, now, prepared)) {
         // The signals are heard all the same: the same again would be refused again.
         Err(refused @ (Refused::Invalid(_) | Refused::Argument(_))) => {
             let difference = Difference {
@@ -167,6 +173,23 @@ fn resolved(lookup: &StackValues<'_>, name: &str) -> Result<Option<Value>, Refus
         _ => Vec::from_iter(found.sensitive.then(String::new)),
     };
     Ok(Some(anneal_template::mark_known(found.value, &sensitive)))
+}
+
+/// Refuses a resize that removes a protected resource. The state machine would reject the proposal,
+/// and the signal would then be retried forever and block all later ones.
+fn check_unprotected(
+    replica: &Replica,
+    now: &StackNow,
+    prepared: Prepared,
+) -> Result<Prepared, Refused> {
+    let is_protected = |name: &&Text| {
+        let desired = replica.desired(now.id, name);
+        desired.is_some_and(|desired| desired.protects())
+    };
+    if let Some(name) = prepared.difference.remove.iter().find(is_protected) {
+        return Err(Refused::Argument(format!("resource {name} is protected")));
+    }
+    Ok(prepared)
 }
 
 /// The first thing that is wrong.

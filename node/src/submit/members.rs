@@ -6,14 +6,15 @@ use std::collections::BTreeMap;
 use anneal_statemachine::{
     StateMachine,
     event::EventKind,
-    id::{StackId, Text},
+    id::{Revision, StackId, Text},
     row::{Action, Observed, ReportedDrift},
     view::Phase,
 };
 use anneal_template::MemberHealth;
 
 use super::{
-    reading::PAGE,
+    reading::{PAGE, Stored as _},
+    receive::is_by_cluster,
     refusal::Refused,
     scaling::{Activity, MemberChange},
 };
@@ -113,6 +114,8 @@ fn resource_health(state: &StateMachine, stack: StackId, name: &str) -> MemberHe
 pub(super) struct StackActivity<'a> {
     pub(super) replica: &'a Replica,
     pub(super) stack: StackId,
+    /// The stack's newest revision.
+    pub(super) revision: Revision,
 }
 
 impl Activity for StackActivity<'_> {
@@ -128,6 +131,27 @@ impl Activity for StackActivity<'_> {
         });
         let can_move = |state: &StateMachine| Some(state.stack(self.stack)?.can_move);
         has_work && self.replica.read(can_move) == Some(true)
+    }
+
+    /// An ignored signal is judged again with each later event, which is safe only while the
+    /// evidence against it lasts. An update can rename the group or the policy, and old events expire.
+    fn outdated_before_ms(&self) -> Result<u64, Refused> {
+        let oldest = self
+            .replica
+            .rows()
+            .newest()
+            .events(Some(self.stack), (0, 0), 1);
+        let oldest = oldest.map_err(Refused::storage)?;
+        let history_from_ms = oldest.first().map_or(0, |event| event.wall_ms);
+        for revision in (1..=self.revision.0).rev().map(Revision) {
+            let Some(row) = self.replica.revision(self.stack, revision)? else {
+                break;
+            };
+            if !row.by.as_deref().is_some_and(is_by_cluster) {
+                return Ok(row.wall_ms.max(history_from_ms));
+            }
+        }
+        Ok(history_from_ms)
     }
 
     fn last_change(

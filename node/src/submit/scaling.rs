@@ -79,6 +79,9 @@ pub(super) trait Activity {
     /// Whether members of `group` are being created, updated or deleted.
     fn is_changing(&self, group: &str) -> bool;
 
+    /// Returns the time before which all signals are outdated, in milliseconds since 1970.
+    fn outdated_before_ms(&self) -> Result<u64, Refused>;
+
     /// Returns the last change to a member between log index `index` and the stack's next
     /// convergence. Events before `revision` do not count.
     fn last_change(
@@ -124,6 +127,8 @@ pub(super) fn accept(
         if signals.is_empty() || activity.is_changing(group) {
             continue;
         }
+        let cutoff_ms = activity.outdated_before_ms()?;
+        signals.retain(|(_, row)| row.wall_ms >= cutoff_ms);
         signals.sort_by_key(|(_, row)| row.index);
         let mut gate = Gate::new(group, scale, values, activity)?;
         for (policy, row) in signals {
@@ -191,7 +196,7 @@ fn record(policies: &[Policy], (signalled, row): Signal<'_>, revision: u64) -> L
 struct Gate<'a> {
     group: &'a str,
     activity: &'a dyn Activity,
-    /// `None` also if a release that did not write the record made the last resize.
+    /// `None` if no policy has resized the group, or an older release did not record the resize.
     last: Option<LastScaling>,
     /// The start of the cooldown. As in Heat, a resize that failed starts none.
     cooldown_from_ms: Option<u64>,

@@ -5,17 +5,18 @@ use super::*;
 struct History {
     changing: bool,
     changes: Vec<MemberChange>,
+    updated_ms: u64,
 }
 
 impl History {
     fn ended(index: u64, wall_ms: u64, failed: bool) -> Self {
         Self {
-            changing: false,
             changes: vec![MemberChange {
                 index,
                 wall_ms,
                 failed,
             }],
+            ..Self::default()
         }
     }
 }
@@ -23,6 +24,10 @@ impl History {
 impl Activity for History {
     fn is_changing(&self, _: &str) -> bool {
         self.changing
+    }
+
+    fn outdated_before_ms(&self) -> Result<u64, Refused> {
+        Ok(self.updated_ms)
     }
 
     fn last_change(&self, _: &str, index: u64, _: u64) -> Result<Option<MemberChange>, Refused> {
@@ -106,6 +111,19 @@ fn signals_during_a_change_are_ignored() {
     assert_eq!(size(&up, &group(1), &changing), None);
     assert_eq!(size(&up, &group(1), &History::ended(8, 0, false)), None);
     assert_eq!(size(&up, &group(1), &History::ended(6, 0, false)), Some(2));
+}
+
+#[test]
+fn signals_from_before_an_update_are_ignored() {
+    let updated = History {
+        updated_ms: 1000,
+        ..History::default()
+    };
+    let at = |wall_ms| {
+        let down = policy("down", &json!({"scaling_adjustment": -1}), &[(7, wall_ms)]);
+        size(&[down], &group(3), &updated)
+    };
+    assert_eq!((at(999), at(1000)), (None, Some(2)));
 }
 
 #[test]
