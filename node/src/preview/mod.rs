@@ -8,6 +8,7 @@ mod along;
 mod change;
 mod full;
 mod import;
+mod indirect;
 mod left;
 mod looking;
 mod refresh;
@@ -134,6 +135,8 @@ pub async fn preview(
                 found,
                 ..
             } = Walk::new(compiler, replica, prepared)?.resources()?;
+            let deferred = indirect::deferred_warnings(&resources);
+            summary.warnings.extend(deferred);
             summary.plan_id = with_effects(summary.plan_id, &resources, &found);
             if let Some(declared) = declared {
                 resources = declared.complete(compiler, replica, resources)?;

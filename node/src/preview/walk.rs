@@ -3,7 +3,7 @@
 
 use std::{
     cell::Cell,
-    collections::{BTreeMap, HashMap, HashSet, VecDeque},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque},
     sync::Arc,
 };
 
@@ -22,7 +22,7 @@ use bytes::Bytes;
 use super::{
     ahead::Ahead,
     change::VALUES_BYTES,
-    protected_among,
+    indirect, protected_among,
     refresh::Refreshed,
     taken::{self, Taken},
     values::{Secret, StackValues},
@@ -60,6 +60,8 @@ pub(super) struct Walk<'a> {
     remove: Vec<Text>,
     /// Resources that keep what was made under another name, with that name.
     names_before: HashMap<Text, Text>,
+    /// The stored names of the resources that are marked unhealthy. Set only for a full preview.
+    marked: BTreeSet<Text>,
     weighed: BTreeMap<Text, (Weighed, Text)>,
     times: HashMap<Text, u32>,
     /// The parameter values, with the secrets of providers.
@@ -136,6 +138,7 @@ impl<'a> Walk<'a> {
             order: Vec::new(),
             remove: Vec::new(),
             names_before: HashMap::new(),
+            marked: BTreeSet::new(),
             weighed: BTreeMap::new(),
             times: HashMap::new(),
             parameters,
@@ -223,6 +226,13 @@ impl<'a> Walk<'a> {
 
     /// Weighs every resource.
     pub(super) fn resources(mut self) -> Result<Foreseen, Refused> {
+        if let Some(stack) = self.stack() {
+            self.marked = indirect::marked(self.replica, stack);
+            let removed: HashSet<&Text> = self.remove.iter().collect();
+            let is_untouched = |it: &&Text| !removed.contains(it) && !self.set.contains_key(*it);
+            let untouched = self.marked.iter().filter(is_untouched).cloned();
+            self.order.extend(untouched);
+        }
         self.follow()?;
         self.removals()?;
         self.unchanged()?;
@@ -326,6 +336,11 @@ impl<'a> Walk<'a> {
         };
         let lookup = Ahead::of(self);
         let mut weighed = self.weigh(name, definition, &there, &lookup)?;
+        let is_marked = self.marked.contains(self.stored_name(name));
+        if is_marked && matches!(weighed.action, "unchanged" | "update") {
+            weighed = self.replacing(definition);
+            weighed.because = "it is marked unhealthy".to_owned();
+        }
         if weighed.unknown && weighed.because.is_empty() {
             weighed.because = self.not_known(&definition.references);
         }

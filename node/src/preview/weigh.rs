@@ -340,7 +340,7 @@ impl Walk<'_> {
         })
     }
 
-    fn replacing(&self, definition: &Definition) -> Weighed {
+    pub(super) fn replacing(&self, definition: &Definition) -> Weighed {
         Weighed {
             unknown: !definition.references.is_empty(),
             attributes: Some(Values::new()),
