@@ -1,5 +1,7 @@
 //! Which members a group keeps, and which signals scale it, on a one-member cluster.
 
+mod unrequested;
+
 use std::{fs, time::Duration};
 
 use anneal_client::{Read, ResourceName, StackName, Submission, v1};
