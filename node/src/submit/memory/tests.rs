@@ -1,0 +1,178 @@
+//! Tests of the memory pool for submissions.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::*;
+
+const MIB: u64 = 1 << 20;
+const LONG: Duration = Duration::from_secs(60);
+
+fn share(used: u64, expected: u64, is_working: bool) -> Share {
+    Share {
+        used: used * MIB,
+        expected: expected * MIB,
+        is_working,
+    }
+}
+
+/// Claims by age, and what the one of that number is told when it wants this much on a machine of 1.4 GiB.
+fn judged(claims: &[Share], id: u64, wanted: Share, free: u64) -> Verdict {
+    let held = Held {
+        claims: (0..).zip(claims.iter().copied()).collect(),
+        ..Held::default()
+    };
+    let memory = Memory {
+        limit: 1_400 * MIB,
+        free: free * MIB,
+    };
+    held.judge(id, wanted, || Some(memory))
+}
+
+#[test]
+fn what_could_never_fit_is_told_so_and_what_others_hold_is_waited_for() {
+    // 175 MiB are kept.
+    let nothing = share(0, 0, false);
+    let alone = |expected| judged(&[nothing], 0, share(0, expected, false), 1_300);
+    assert_eq!(alone(1_125), Verdict::Granted);
+    let (needed, there) = (1_126 * MIB, 1_125 * MIB);
+    assert_eq!(alone(1_126), Verdict::Never { needed, there });
+    // Another is at work: it uses 500 MiB, and will use 100 more.
+    let claims = [nothing, share(500, 600, true)];
+    let beside = |expected| judged(&claims, 0, share(0, expected, false), 800);
+    assert_eq!(beside(525), Verdict::Granted);
+    assert_eq!(beside(526), Verdict::Later);
+    assert_eq!(beside(1_125), Verdict::Later);
+    assert!(matches!(beside(1_126), Verdict::Never { .. }));
+}
+
+fn claim_in(pool: &Pool, namespace: &str) -> Claim {
+    let claim = pool.claim();
+    claim.belongs_to(namespace);
+    claim
+}
+
+#[tokio::test]
+async fn stalled_uploads_reserve_nothing() {
+    let (pool, _free) = pool(1_000, Duration::from_millis(1));
+    let stalled: Vec<Claim> = (0..100).map(|_| claim_in(&pool, "slow")).collect();
+    for claim in &stalled {
+        claim.upload(1, mib(200)).await.unwrap();
+    }
+    let other = claim_in(&pool, "other");
+    other.upload(mib(200), mib(200)).await.unwrap();
+    other.reserve().await.unwrap();
+}
+
+#[tokio::test]
+async fn uploads_of_one_namespace_leave_memory_for_others() {
+    let (pool, free) = pool(1_000, LONG);
+    let (first, second) = (claim_in(&pool, "slow"), claim_in(&pool, "slow"));
+    free.store(700, Ordering::Relaxed);
+    first.upload(mib(150), mib(160)).await.unwrap();
+    let refused = second.upload(mib(150), mib(160)).await;
+    assert!(
+        matches!(&refused, Err(Refused::Unavailable(why)) if why.reason == "busy"),
+        "{refused:?}"
+    );
+    let other = claim_in(&pool, "other");
+    other.upload(mib(150), mib(160)).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_large_allocation_is_checked_in_full() {
+    let (pool, _free) = pool(1_000, LONG);
+    let claim = pool.claim();
+    let taken = tokio::task::spawn_blocking(move || claim.take(mib(2_000))).await;
+    assert!(
+        matches!(taken, Ok(Err(Refused::NoMemory { .. }))),
+        "{taken:?}"
+    );
+}
+
+#[test]
+fn a_small_one_never_waits_behind_a_large_one() {
+    let claims = [share(100, 1_100, true), share(0, 0, false)];
+    assert_eq!(judged(&claims, 1, share(0, 2, false), 0), Verdict::Granted);
+    assert_eq!(judged(&claims, 1, share(0, 3, false), 0), Verdict::Later);
+    let many = [share(0, 2, false); 17];
+    assert_ne!(judged(&many, 0, share(0, 2, false), 0), Verdict::Granted);
+}
+
+/// A pool on a machine of which the test says what is free, in MiB.
+fn pool(free: u64, patience: Duration) -> (Pool, Arc<AtomicU64>) {
+    let free = Arc::new(AtomicU64::new(free));
+    let told = Arc::clone(&free);
+    let machine = move || {
+        Some(Memory {
+            limit: 1_400 * MIB,
+            free: told.load(Ordering::Relaxed) * MIB,
+        })
+    };
+    (Pool::asking(machine, patience), free)
+}
+
+fn mib(count: usize) -> usize {
+    count << 20
+}
+
+#[tokio::test]
+async fn one_more_than_fits_waits_until_another_has_ended() {
+    let (pool, free) = pool(1_000, LONG);
+    let (first, second) = (pool.claim(), pool.claim());
+    first.expect(0, mib(600)).await.unwrap();
+    let waiting = second.expect(0, mib(600));
+    tokio::pin!(waiting);
+    let early = timeout(LOOK_AGAIN * 2, &mut waiting).await;
+    assert!(early.is_err(), "{early:?}");
+    free.store(1_100, Ordering::Relaxed);
+    drop(first);
+    waiting.await.unwrap();
+}
+
+#[tokio::test]
+async fn who_waited_for_long_is_told_to_come_again() {
+    let (pool, _free) = pool(1_000, Duration::from_millis(1));
+    let first = pool.claim();
+    first.expect(mib(600), mib(800)).await.unwrap();
+    let refused = pool.claim().expect(0, mib(700)).await;
+    assert!(
+        matches!(&refused, Err(Refused::Unavailable(why)) if why.reason == "busy"),
+        "{refused:?}"
+    );
+}
+
+#[tokio::test]
+async fn what_a_large_one_has_just_given_back_counts_as_soon_as_it_can_be_seen() {
+    let (pool, free) = pool(300, LONG);
+    let first = pool.claim();
+    first.expect(mib(100), mib(100)).await.unwrap();
+    drop(first);
+    let second = pool.claim();
+    let expecting = second.expect(0, mib(800));
+    let given_back = async {
+        sleep(LOOK_AGAIN).await;
+        free.store(1_200, Ordering::Relaxed);
+    };
+    let (granted, ()) = tokio::join!(expecting, given_back);
+    granted.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_turns_out_to_need_more_than_there_is_ends_and_says_why() {
+    let (pool, free) = pool(1_000, LONG);
+    let claim = pool.claim();
+    claim.expect(0, mib(40)).await.unwrap();
+    let growing = claim.clone();
+    let grown = tokio::task::spawn_blocking(move || {
+        (0..1_000).find(|_| {
+            let refused = growing.take(mib(1)).is_err();
+            free.fetch_sub(1, Ordering::Relaxed);
+            refused
+        })
+    });
+    // 175 MiB are kept, and it asks for an eighth more than it uses.
+    let stopped_at = grown.await.unwrap().expect("it ends");
+    assert!((700..=825).contains(&stopped_at), "{stopped_at}");
+    let why = claim.check().unwrap_err().to_string();
+    assert!(why.contains("more memory"), "{why}");
+}
