@@ -168,7 +168,7 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
         }
     }
     let member = Member::start(config, providers::registry()).await;
-    // Not earlier: a member refuses to initialize a directory that is not empty.
+    // Written only after the start, because a member refuses to initialize a non-empty directory.
     write_gitignore();
     let member = member?;
     if purpose != Purpose::Look {

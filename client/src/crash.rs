@@ -1,4 +1,4 @@
-//! Keeps a submission that may have crashed one member away from the others.
+//! Prevents resending a submission that may have crashed a member.
 //!
 //! A member that dies while it compiles a submission cannot say why. The submission is sent again
 //! only if it cannot have been the cause:
@@ -29,7 +29,7 @@ use crate::{
 const LEADER_LOST: &str = "anneal-leader-lost";
 /// The base revision that turns a submission into an inquiry about its request id.
 const INQUIRY_BASE: u64 = u64::MAX;
-/// Members that may fall silent with one submission before the client gives up.
+/// Number of members that may stop responding during one submission before the client gives up.
 const MAX_SILENT_LOSSES: u32 = 2;
 
 /// Where a submission is compiled.

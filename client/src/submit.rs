@@ -10,18 +10,20 @@ use crate::{
 };
 
 impl Client {
-    /// Submits a change; returns when it is committed. Not cut by the deadline of calls.
+    /// Submits a change, and returns when the change is committed. The client's call timeout does
+    /// not apply.
     ///
     /// # Errors
-    /// As [`Error`] says; an invalid template with every problem.
+    /// See [`Error`]. The error for an invalid template lists every problem.
     pub async fn submit(&self, submission: &Submission) -> Result<v1::SubmitReply, Error> {
         self.submit_with(submission, &More::default()).await
     }
 
-    /// The same with what is said more rarely. It can't be a part of [`Submission`]: programs build that with all its fields.
+    /// Like [`Client::submit`], with additional options. The options are separate from
+    /// [`Submission`] because a new field would break programs that construct that struct.
     ///
     /// # Errors
-    /// As those of [`Client::submit`]; and if a resource has another object already.
+    /// As for [`Client::submit`], or if a resource to import already has another object.
     pub async fn submit_with(
         &self,
         submission: &Submission,
@@ -43,7 +45,8 @@ impl Client {
             let ask = |channel| async move { on(channel).submit(crash::inquiry(header)).await };
             match self.caller.call(Pace::Patient, effect, ask).await {
                 Ok(committed) => return Ok(committed.into_inner()),
-                // Once only: the parts stay in the log, and say nothing about the next attempt.
+                // Resend only once: the staged parts stay in the log, so they prove nothing about a
+                // second attempt.
                 Err(rejection) if may_resend && crash::had_compiled(&rejection) => {
                     may_resend = false
                 }
@@ -52,18 +55,18 @@ impl Client {
         }
     }
 
-    /// What a submission would do. Changes nothing.
+    /// Returns the changes that a submission would make, without applying them.
     ///
     /// # Errors
-    /// As those of [`Client::submit`], except that the outcome is never unknown.
+    /// As for [`Client::submit`], except that the outcome is never unknown.
     pub async fn preview(&self, submission: &Submission) -> Result<Preview, Error> {
         self.preview_with(submission, &More::default()).await
     }
 
-    /// The same with what is said more rarely.
+    /// Like [`Client::preview`], with additional options.
     ///
     /// # Errors
-    /// As those of [`Client::preview`].
+    /// As for [`Client::preview`].
     pub async fn preview_with(
         &self,
         submission: &Submission,
@@ -88,7 +91,8 @@ impl Client {
     /// Compiles a submission against the cluster's providers, and returns all problems.
     ///
     /// # Errors
-    /// When no member could be asked, or a limit is passed. Problems are no error.
+    /// If no member is reachable, or a limit is exceeded. Problems in the template are part of the
+    /// successful response.
     pub async fn validate(&self, submission: &Submission) -> Result<Vec<v1::Problem>, Error> {
         let guard = &CrashGuard::new(CompiledBy::Receiver);
         let ask = |channel| async move {

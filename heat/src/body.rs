@@ -8,14 +8,16 @@ use std::{
 use anneal_proto::v1;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Large bodies of one project that are held at a time.
+/// Maximum number of large bodies that one project holds in memory at a time.
 const LARGE_PER_PROJECT: usize = 2;
-/// Large bodies of all projects that are held at a time, up to 1 GiB.
+/// Maximum number of large bodies in memory across all projects, which is at most 1 GiB.
 const LARGE_IN_TOTAL: usize = 16;
-/// JSON values in one body. A value takes about 100 bytes once it is parsed, and only two before.
+/// Maximum number of JSON values in one body. Two bytes of JSON can take about 100 bytes once
+/// parsed.
 pub(crate) const MAX_VALUES: usize = 4_000_000;
 
-/// Slots for large bodies. Each project has its own, so that stalled uploads delay no other project.
+/// Slots for large bodies. The limit per project keeps the stalled uploads of one project from
+/// taking all slots.
 pub(crate) struct LargeBodies {
     projects: Mutex<HashMap<String, Weak<Semaphore>>>,
     total: Arc<Semaphore>,

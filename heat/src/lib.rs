@@ -109,7 +109,7 @@ pub fn paths() -> Vec<String> {
 fn all_routes() -> impl Iterator<Item = (String, MethodRouter<Heat>)> {
     let global = [
         ("/", get(language::api_versions)),
-        // Some clients look there for the version.
+        // Some clients use this path for version discovery.
         ("/v1/{project}", get(language::api_versions)),
         ("/v1/signal", post(signal::signal_by_token)),
         (

@@ -29,8 +29,8 @@ const BYTES_PER_RESOURCE: usize = 2 << 10;
 /// Smallest request to the [`Allowance`](crate::Allowance), in bytes: each request takes a lock.
 const RESERVATION_BYTES: usize = 64 << 10;
 
-/// Conditions that are evaluated inside each other, through operators and names together. Each takes
-/// stack space.
+/// Maximum nesting depth of conditions, counting both operators and references to named conditions.
+/// Each level takes stack space.
 const MAX_CONDITION_DEPTH: usize = 256;
 
 thread_local! {
@@ -130,7 +130,7 @@ impl Budget {
         Self::cancelled_by(limits, cancelled.unwrap_or_default())
     }
 
-    /// Runs `job`, and charges everything that this crate does on the current thread meanwhile.
+    /// Runs `job`, and charges this budget for all work that the crate does on the current thread.
     ///
     /// If `job` ignores errors, the caller must check [`Self::exhausted`] before using the result.
     pub fn run<T>(&self, job: impl FnOnce() -> T) -> T {
@@ -194,7 +194,7 @@ pub(crate) fn metered<T>(limits: &Limits, job: impl FnOnce() -> T) -> T {
     result
 }
 
-/// Returns the number of entry points that are running inside each other.
+/// Returns the nesting depth of the running entry points.
 pub(crate) fn depth() -> usize {
     with_current(|budget| budget.usage().live.depth).unwrap_or(0)
 }
@@ -231,7 +231,8 @@ pub(crate) fn credit_resource() {
     credit(STEPS_PER_RESOURCE);
 }
 
-/// Counts resources before they are compiled. `expanded`: they belong to a nested template or group.
+/// Counts resources before they are compiled. `expanded` is true for the resources of a nested
+/// template or group.
 pub(crate) fn admit(count: usize, expanded: bool) -> Charged {
     charge(|usage, limits| {
         let live = &mut usage.live;

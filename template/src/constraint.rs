@@ -123,7 +123,7 @@ fn is_allowed(value: &Value, allowed: &[serde_json::Value]) -> bool {
     value.is_pending()
         || allowed.iter().any(|candidate| {
             let candidate = Value::from_json(candidate);
-            // Ends the search. The caller finds the budget exhausted.
+            // An exhausted budget ends the search here, and the caller reports the error.
             budget::spend_bytes(candidate.weight()).is_err()
                 || same(value, &candidate)
                 || match (value, &candidate) {

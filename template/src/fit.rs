@@ -47,7 +47,7 @@ pub(crate) struct Fitting {
 /// How many characters of a value a message repeats.
 const SHOWN_CHARACTERS: usize = 40;
 
-/// Misfits that are kept for one value. A list may have a million wrong items.
+/// Maximum number of mismatches recorded for one value. A list may have a million invalid items.
 const MISFITS_KEPT: usize = 10_000;
 
 impl Fitting {

@@ -98,7 +98,7 @@ const SUGGESTION_CANDIDATES: usize = 10_000;
 /// Similarity (Jaro-Winkler) from which on two words are taken to be meant the same.
 const SUGGESTION_SIMILARITY: f64 = 0.8;
 
-/// Longest word that gets or becomes a suggestion, in bytes: comparing two words is quadratic.
+/// Maximum length of the words compared for a suggestion, in bytes: the comparison is quadratic.
 const SUGGESTION_BYTES: usize = 256;
 /// Longest message or path of a problem, in bytes: both may quote values of many megabytes.
 const MESSAGE_BYTES: usize = 16 << 10;
@@ -325,7 +325,7 @@ impl Collector {
             next.within.clone_from(&first.within);
             next == first
         });
-        // First, so that the limit on listed problems never drops it.
+        // Listed first, so that the limit on listed problems never drops this error.
         list.splice(0..0, self.over_budget);
         if self.errors == 0 {
             list.truncate(self.listed);

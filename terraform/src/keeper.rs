@@ -1,8 +1,8 @@
 //! The keeper: a small process that starts a provider, passes calls on to it, and keeps the answers to those that changed
 //! something. It outlives the engines that call.
 //!
-//! It does not look into messages, except for the errors in responses. Engines and keepers of different releases meet in
-//! [`message`] and in the files of [`place`].
+//! Messages are forwarded unparsed, except for the errors in responses. Compatibility between
+//! releases depends only on [`message`] and the files of [`place`].
 
 mod busy;
 mod calls;

@@ -25,8 +25,8 @@ pub(crate) struct Kept {
     /// Where the provider led when this was written: see [`Realm`](crate::realm::Realm). Empty: not known.
     #[prost(string, tag = "6")]
     pub(crate) realm: String,
-    /// The state that the object has if its last update took effect despite failing. Same format as
-    /// `state`; empty if there is no such doubt.
+    /// The object's state if its last update took effect despite the error. Same format as `state`;
+    /// empty if the outcome of that update is known.
     #[prost(string, tag = "7")]
     pub(crate) unconfirmed: String,
     /// Set after a failure whose retries must not replace the object.

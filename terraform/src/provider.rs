@@ -278,7 +278,7 @@ impl Hosted {
             let there = match request.prior.physical_id {
                 Some(id) => match own_id(id) {
                     Some(own) => resource.heard_of(own).await?,
-                    // Somebody else's, which is only referred to: nothing is asked of it.
+                    // An external object (`external_id`) is only read.
                     None => Some(resource.import(id).await?),
                 },
                 None => None,

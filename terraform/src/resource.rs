@@ -410,7 +410,7 @@ impl Resource<'_> {
             config: Value::Null,
         };
         self.check_deleted(&self.apply(key, &planned).await?)?;
-        // If the report is lost, the object is deleted again.
+        // The stored response can be dropped: if the report is lost, repeating the delete is safe.
         self.session.taken(key).await;
         Ok(Applied::Deleted)
     }

@@ -1,8 +1,8 @@
 //! Reads the files that a template includes, directly or through other templates.
 //!
-//! Each name is read once, so an ordinary include cycle ends by itself, and the compiler decides
-//! whether a condition ends it too. Symbolic links can give one file endless names; the limits here
-//! stop those cycles.
+//! Each name is read once, so reading terminates on an ordinary include cycle; the compiler decides
+//! whether that cycle is an error. Symbolic links can give one file any number of names, so only
+//! the limits in this module stop a cycle through links.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
@@ -14,11 +14,12 @@ use bytes::Bytes;
 
 use super::{base_of, is_remote, path_of, problem_at, problems_of, read_bounded, text_of};
 
-/// Files of one submission. Members accept no more.
+/// Maximum number of files in one submission. Members enforce the same limit.
 const MAX_FILES: usize = 10_000;
-/// Size of all files together, as a multiple of the largest template. Members accept no more.
+/// Maximum total size of the files, as a multiple of the template size limit. Members enforce the
+/// same limit.
 const TOTAL_SIZE_FACTOR: usize = 2;
-/// Templates inside each other whose includes are followed. The compiler expands no more.
+/// Maximum depth to which includes are followed. The compiler has the same limit.
 const MAX_DEPTH: usize = 32;
 
 /// The files that have been read so far.

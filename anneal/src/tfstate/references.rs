@@ -55,7 +55,7 @@ impl<'a> References<'a> {
         }
         let key = object.key.as_ref();
         let mut targets = self.sources.of_argument(&object.resource, key, path, text);
-        // A reference that the state does not know has not been applied yet.
+        // A reference that is missing from the state's dependencies has not been applied yet.
         targets.retain(|it| {
             it.resource != object.resource && object.dependencies.contains(&it.resource)
         });

@@ -20,7 +20,7 @@ const LEVELS: usize = 32;
 const DESCRIPTION_BYTES: usize = 128 << 20;
 /// Memory of one described resource or parameter beside its strings, in bytes.
 const ENTRY_BYTES: usize = 1 << 10;
-/// The cost of looking at a resource that may turn out not to be nested, in bytes.
+/// Bytes charged for visiting a resource, even if the resource turns out not to be nested.
 const VISIT_BYTES: usize = 64;
 /// Groups, and what describes their members.
 const GROUPS: [(&str, &str); 2] = [
@@ -131,7 +131,7 @@ impl Nested {
             self.charge(ENTRY_BYTES + json_bytes(&parameter))?;
             parameters.insert(name.clone(), parameter);
         }
-        // A condition may end a recursion. The compiler reports the cycles that nothing ends.
+        // A condition may end the recursion, so only the compiler reports include cycles.
         let mut inner = Object::new();
         if !self.enclosing.borrow().contains(&path) {
             self.enclosing.borrow_mut().push(path.clone());

@@ -82,8 +82,8 @@ fn all(replica: &Replica) -> BTreeSet<StackId> {
     })
 }
 
-/// Whether an event can be followed by a new value or by a signal that takes effect. Failures count
-/// because the policies of a stack that cannot move act without being settled.
+/// Whether an event may make a deferred value known, or let a scaling signal take effect. Failures
+/// count because scaling policies also act in a stack that is blocked by a failure.
 fn tells(kind: EventKind) -> bool {
     matches!(
         kind,

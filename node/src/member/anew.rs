@@ -106,8 +106,9 @@ pub struct Begun {
     pub kept_tokens: Vec<Token>,
 }
 
-/// Puts the state of a backup into a data directory, for the first member of a new cluster. `config` says which directory, where that
-/// member will be reached, and where its key comes from. The tokens of the previous cluster are revoked.
+/// Restores a backup into a data directory, for the first member of a new cluster. `config` gives
+/// the directory, the member's address and the source of the encryption key. The previous cluster's
+/// tokens are revoked, and its certificates stay valid.
 ///
 /// # Errors
 /// If the directory is in use, or the backup can't be used; then nothing is there.
@@ -215,7 +216,7 @@ pub async fn recover(config: &Config, by: &str) -> Result<Begun, MemberError> {
     found.close().await;
     let of = format!("from the files of member {}", identity.member_id);
     let asked = noted(by, "recover", of);
-    // A survivor has all but the last moments of the log, unlike a backup.
+    // Unlike a backup, a survivor's log can miss only the most recent revocations.
     let kept = (&KeptCredentials::all(), by);
     let mut begun = begin(&place, config, &identity.cluster_id, known, kept, asked).await?;
     begun.undecided = last.saturating_sub(decided.map_or(0, |decided| decided.index));

@@ -1,7 +1,8 @@
 //! Decides which credentials survive a restore.
 //!
-//! A backup cannot know which tokens and certificates were revoked after it was written. A restore
-//! therefore revokes all of them, except those that the operator chooses to keep.
+//! A backup does not record the tokens and certificates that were revoked after it was written. By
+//! default, `anneal cluster restore` therefore revokes all tokens. Certificates are revoked only on
+//! request, because members need theirs to form the cluster.
 
 use anneal_statemachine::{
     access::{Revoked, Token},
@@ -11,8 +12,8 @@ use anneal_statemachine::{
 
 use super::AnewError;
 
-/// `anneal tls` starts a certificate's validity this long before it is issued, in milliseconds, to
-/// allow for clock skew. The cutoff lies as far back, so that new certificates work at once.
+/// `anneal tls` backdates a certificate's validity by this many milliseconds, to allow for clock
+/// skew. The revocation cutoff is backdated equally, so that new certificates work immediately.
 const CERTIFICATE_BACKDATING_MS: u64 = 5 * 60 * 1000;
 
 /// The credentials of the previous cluster that stay valid. The default keeps none.

@@ -253,8 +253,9 @@ pub(crate) async fn left_for(
 /// A resource that waits, what it should be, and on which host.
 type Waiting = (Text, Digest, Option<Text>);
 
-/// Of the next resources after this name, those that take over whatever is left, and the last name; `None`: there are no more.
-/// Adds to `unsearched` the resources that lack an object and take nothing over.
+/// Returns the last name in the page of resources that follows `after` (`None` if the page is
+/// empty), and the resources that adopt any leftover object. Adds to `unsearched` the resources
+/// that have no object and import none.
 fn waiting_after(
     state: &StateMachine,
     stack: StackId,

@@ -1,4 +1,4 @@
-//! Tells a client what became of a submission that it sent to a leader that has died since.
+//! Reports the outcome of a submission whose leader died before responding.
 //!
 //! The submission may have crashed that leader, so the client must not send it again unless it is
 //! known to compile. The client sends an inquiry instead: a submission with the same request id, an

@@ -9,8 +9,8 @@ use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
 /// Jobs of one lane that run at the same time. More would only share the same cores.
 const JOBS_PER_LANE: usize = 2;
-/// Jobs of all namespaces that run at the same time, each on a thread of its own. A namespace waits
-/// for others only if 32 of them are busy.
+/// Maximum number of concurrent jobs across all namespaces, each on its own thread. A namespace
+/// waits for other namespaces only if at least 32 of them are busy.
 const JOBS_IN_TOTAL: usize = 64;
 
 /// The queue in which a job waits for its turn.

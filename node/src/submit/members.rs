@@ -20,8 +20,8 @@ use super::{
 };
 use crate::replica::Replica;
 
-/// The most events that one search for the end of a change reads. A stack that never converges
-/// would otherwise have its whole history read for each signal.
+/// Maximum number of events read in one search for the end of a change. Otherwise, each signal to a
+/// stack that never converges would read the whole history.
 const MAX_SCANNED_EVENTS: usize = 20_000;
 
 /// Returns the member of `group` that is or contains `resource`. The group's internal resources,
@@ -133,8 +133,9 @@ impl Activity for StackActivity<'_> {
         has_work && self.replica.read(can_move) == Some(true)
     }
 
-    /// An ignored signal is judged again with each later event, which is safe only while the
-    /// evidence against it lasts. An update can rename the group or the policy, and old events expire.
+    /// An ignored signal is evaluated again after each later event, and must be ignored again. The
+    /// reason can disappear when an update renames the group or the policy, or when old events
+    /// expire, so signals from before either point are outdated.
     fn outdated_before_ms(&self) -> Result<u64, Refused> {
         let oldest = self
             .replica

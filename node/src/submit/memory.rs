@@ -1,9 +1,9 @@
 //! Memory for what is submitted: as much as the machine gives beside what this member needs for all else.
 //!
-//! An upload holds only the bytes that have arrived. It reserves nothing and never waits, so a
-//! stalled upload cannot delay other requests. A submission reserves its working memory when its turn
-//! to be compiled comes, and more if it turns out to need more. If that does not fit beside the
-//! others, the submission waits for a limited time. A submission that could never fit is rejected.
+//! An upload holds only the bytes that have arrived. An upload reserves nothing and never waits, so
+//! stalling cannot delay other requests. A submission reserves its working memory just before
+//! compilation, and can reserve more later. If other submissions hold that memory, the submission
+//! waits for a limited time. A submission that could never fit is rejected.
 
 use std::{
     collections::BTreeMap,
@@ -32,9 +32,10 @@ const LOOK_AGAIN: Duration = Duration::from_millis(200);
 const KEPT_PART: u64 = 8;
 /// and no more than this.
 const KEPT_BYTES: u64 = 256 << 20;
-/// Small submissions take of what is kept, so that they never wait behind a large one: up to this each,
+/// Maximum size of a small submission, in bytes. Small submissions use the headroom
+/// ([`KEPT_BYTES`]), so they never wait for the memory of a large one.
 const SMALL_BYTES: u64 = 2 << 20;
-/// and this for all of one namespace.
+/// Total bytes of headroom that the small submissions of one namespace may use.
 const SMALL_TOGETHER_BYTES: u64 = 32 << 20;
 /// Memory that a text needs until it is in the log, as a multiple of its size: the text, its syntax
 /// tree, and the compiled definitions.
@@ -94,7 +95,7 @@ enum Verdict {
 }
 
 impl Held {
-    /// Whether the memory that ended submissions have released is visible as free by now.
+    /// Whether the memory released by finished submissions has had time to show up as free.
     fn is_settled(&self) -> bool {
         let given_back = self.given_back_at;
         given_back.is_none_or(|at| at.elapsed() > GIVEN_BACK_WITHIN)
@@ -144,7 +145,7 @@ impl Held {
         }
     }
 
-    /// Decides whether an upload may continue that has `received` bytes and will have `announced`.
+    /// Decides whether an upload may continue after `received` of its `announced` bytes.
     fn judge_upload(
         &self,
         id: u64,
@@ -162,8 +163,8 @@ impl Held {
         if let Some(never) = self.never(id, working.saturating_sub(received), free) {
             return never;
         }
-        // The uploads and queued submissions of a namespace may hold as much as it could compile
-        // at once, which leaves most of the memory to other namespaces. The oldest has priority.
+        // A namespace's uploads and queued submissions may hold only as many bytes as could be
+        // compiled at once, which leaves most memory to other namespaces. The oldest goes first.
         let older = self.neighbours(id);
         let older = older.filter(|(other, share)| *other < id && !share.is_working);
         let older: u64 = older.map(|(_, share)| share.used).sum();
@@ -440,7 +441,7 @@ impl Place {
     fn takes(&self, bytes: u64, runtime: &Handle) -> bool {
         let now = self.share();
         let used = now.used.saturating_add(bytes);
-        // In steps, so that many small allocations do not each read the machine's memory.
+        // Reserve in large increments, so that not every small allocation queries free memory.
         let wanted = Share {
             expected: used.saturating_add(used / 8),
             ..now

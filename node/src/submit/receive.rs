@@ -179,8 +179,8 @@ pub struct Receiver {
 struct Arriving {
     kind: Kind,
     name: String,
-    /// What has come, in order, in pieces. Nothing is allocated for the announced size, because the
-    /// upload may stall.
+    /// The chunks received so far, in order. Nothing is allocated for the announced size, because
+    /// the upload may stall.
     pieces: Vec<Vec<u8>>,
     bytes: usize,
     /// As it said itself; 0: it did not.

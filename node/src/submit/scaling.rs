@@ -1,8 +1,8 @@
 //! Decides which signals to scaling policies take effect, and computes the new group sizes with
 //! Heat's arithmetic. Recompiling the stack is up to the caller.
 //!
-//! An ignored signal causes no revision, so it is judged again with each later signal. The rules
-//! therefore never accept a signal that they ignored before.
+//! An ignored signal creates no revision, so the signal is evaluated again with each later one. The
+//! rules must therefore never accept a signal that they have ignored before.
 
 use std::collections::BTreeMap;
 
@@ -237,7 +237,7 @@ impl<'a> Gate<'a> {
         if signal.index <= self.changed_at || self.cooldown_from_ms.is_some_and(is_cooling) {
             return Ok(false);
         }
-        // An update can change the members too.
+        // A stack update also changes members, and outdates the signals sent before its end.
         let change = self.activity.last_change(self.group, signal.index, 0)?;
         if let Some(change) = change {
             self.changed_at = change.index;

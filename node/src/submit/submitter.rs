@@ -105,7 +105,7 @@ impl Submitter {
         }
     }
 
-    /// Takes memory from `memory` instead of from all that the machine has.
+    /// Replaces the default memory pool, which covers all memory of the machine.
     #[must_use]
     pub fn with_memory(self, memory: Pool) -> Self {
         Self { memory, ..self }
@@ -401,7 +401,7 @@ impl Submitter {
         let job = move |compiler: &Compiler, replica: &Replica| {
             let mut difference = rollback_difference(replica, &now, to)?;
             difference.action = action;
-            // Nobody has declared anything since.
+            // True if the cluster itself created every revision since the target.
             difference.goes_on = goes_on;
             if has_failed {
                 refuse_what_failed(replica, &now, &mut difference)?;

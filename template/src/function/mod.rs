@@ -249,14 +249,14 @@ pub(crate) fn apply(
 
 /// Charges a function result of `bytes`. `gathered` is the size of all results in the definition.
 pub(crate) fn charge_result(bytes: usize, gathered: usize) -> Charged {
-    /// The results also exist as the next function's result, and as the encoded definition.
+    /// Each result is also copied into the enclosing function's result and the encoded definition.
     const COPIES: usize = 3;
     budget::spend_bytes(bytes)?;
     budget::probe(gathered.saturating_mul(COPIES))
 }
 
-/// Rejects a function result that is too deep. Functions can put values into each other, and all
-/// operations on values recurse.
+/// Rejects a function result that is nested too deeply. Functions can nest values, and every
+/// operation on a value is recursive.
 pub(crate) fn check_depth(result: &Value, limits: &Limits) -> Result<(), String> {
     /// Twice the depth of a definition, because an outer function may select a part of the result.
     const MAX_LEVELS: usize = 256;

@@ -10,8 +10,10 @@ use crate::definition::{CompiledResource, Definition, DeletionPolicy, Meta, Plac
 use crate::order::needed;
 
 impl Stem<'_> {
-    /// Lets what it stands for wait for what it waits for itself, and be as it says. `given`: what its properties refer to. Who uses
-    /// such a value waits for it; for one that nobody uses all wait, as in Heat.
+    /// Applies the dependencies and policies of this template or group to its `resources`. `given`
+    /// holds the references in its properties. A resource that uses such a reference already
+    /// depends on the target; as in Heat, all resources depend on the target of an unused
+    /// reference. Returns the dependencies that apply to all resources.
     pub(super) fn bind(
         &self,
         resources: &mut [CompiledResource],
@@ -33,7 +35,7 @@ impl Stem<'_> {
         let own = format!("{}/", self.name);
         let bytes = names_bytes(&before);
         for definition in resources.iter_mut().filter_map(|it| it.definition.as_mut()) {
-            // What others here wait for waits for them too.
+            // A resource that depends on a sibling gets these dependencies transitively.
             if !needed(definition).any(|name| name.starts_with(&own)) {
                 if budget::retain(bytes).is_err() {
                     break;
@@ -52,7 +54,8 @@ impl Stem<'_> {
     }
 }
 
-/// What is said of a resource holds for all that it stands for, unless they say otherwise.
+/// Applies the enclosing resource's policies. `protect` and `retain` always apply; the other
+/// policies apply only if the definition does not set its own.
 fn inherit(definition: &mut Definition, outer: &Meta) {
     let mut meta = Meta::clone(&definition.meta);
     if outer.deletion_policy == DeletionPolicy::Retain {

@@ -16,8 +16,8 @@ use crate::value::{Entries, Value};
 /// Selects all groups in [`inside`](fn@crate::inside), in place of a resource name. The result has
 /// one output per group: its `refs_map`, named by the group's path.
 pub const ALL_GROUPS: &str = "//";
-/// Nested templates whose outputs are evaluated inside each other. Each takes stack space, and a
-/// longer chain falls back to the values that the resources report.
+/// Maximum depth to which the outputs of nested templates are evaluated recursively. Each level
+/// takes stack space; deeper outputs fall back to the values that the resources report.
 const MAX_LOOKUP_DEPTH: usize = 64;
 
 /// A nested template.

@@ -37,7 +37,7 @@ pub(crate) struct Loaded {
     pub(super) footprint: usize,
 }
 
-/// Failed instances of nested templates after which no more are expanded. Failures repeat in every
+/// Number of failed template instances at which expansion stops. An error repeats in every
 /// instance, and a few templates can have billions of instances.
 const MAX_FAILED_INSTANCES: usize = 100;
 
@@ -45,8 +45,7 @@ const MAX_FAILED_INSTANCES: usize = 100;
 #[derive(Clone, Default)]
 pub(crate) struct Templates {
     loaded: Rc<RefCell<BTreeMap<String, Option<Rc<Loaded>>>>>,
-    /// The files that each file names, so that no file is parsed again for every template that
-    /// leads to it.
+    /// Cache of the direct includes of each file, so that a file is parsed for includes only once.
     includes: Rc<RefCell<BTreeMap<String, Vec<String>>>>,
     failed_instances: Rc<Cell<usize>>,
 }

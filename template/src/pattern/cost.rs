@@ -76,8 +76,8 @@ impl Linear {
     }
 
     fn of(regex: Regex, size: usize) -> Result<Self, Exhausted> {
-        // A search keeps two offsets of every group for every state, in two generations. That is
-        // `STATE_BYTES` again for each group.
+        // A search stores two offsets per capture group for every current and next state, which
+        // adds `STATE_BYTES` per state for each group.
         let bytes = size.saturating_mul(regex.captures_len());
         budget::probe(bytes)?;
         let width = unrolled_length(regex.as_str()).min(size / STATE_BYTES);

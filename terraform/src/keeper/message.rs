@@ -26,7 +26,7 @@ pub(crate) struct Order {
     pub(crate) start: Duration,
     /// A keeper ends when nobody has wanted anything for so long.
     pub(crate) idle: Duration,
-    /// Engines of the first release do not send this field.
+    /// Engines of release `4b966fbe` do not send this field.
     #[serde(default)]
     pub(crate) lifetime: super::Lifetime,
 }

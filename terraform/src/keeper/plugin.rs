@@ -24,8 +24,8 @@ use crate::wire::{
 /// Authentication failures after which a process is replaced. A single one may be a fluke. They need
 /// not be consecutive, because many calls succeed without using the credentials.
 pub(super) const AUTH_FAILURES_MAX: u32 = 2;
-/// Replaced processes that may still be finishing calls. Each can take hundreds of MiB, so further
-/// restarts wait.
+/// Maximum number of replaced processes that are still finishing calls. Each can take hundreds of
+/// MiB, so further restarts wait.
 pub(super) const RETIRING_MAX: usize = 3;
 
 /// How long a plugin process is given new calls.

@@ -42,8 +42,8 @@ impl FailedUpdate<'_> {
         distinct(Value::Map(state), Value::Map(unconfirmed))
     }
 
-    /// Whether the provider reports a planned change of this attribute as applied. The id, and
-    /// values that the provider generated during the call, are facts and not claims.
+    /// Whether the provider reports a planned change of this attribute as applied. The id and
+    /// values that the provider generated during the call are always trusted, so they never count.
     fn is_claimed(&self, block: &Block, name: &str) -> bool {
         let prior = self.prior.part(name);
         let was_planned = match self.planned.map(|planned| planned.part(name)) {
@@ -64,7 +64,8 @@ impl FailedUpdate<'_> {
     }
 }
 
-/// Drops the doubts that a refresh has resolved. Both pairs are a state and its unconfirmed state.
+/// Returns the unconfirmed state that remains after a refresh, if any. Each pair holds a state and
+/// its unconfirmed state.
 pub(crate) fn still_unconfirmed(before: [&Value; 2], refreshed: [&Value; 2]) -> Option<Value> {
     let mut unconfirmed = refreshed[0].entries().clone();
     for (name, value) in &mut unconfirmed {

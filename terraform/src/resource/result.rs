@@ -9,7 +9,7 @@ use crate::said::{class, complained, complaint};
 use crate::value::Value;
 use crate::wire::ApplyResourceChangeResponse;
 
-/// Why a create or an update that returned neither an error nor a state did not succeed.
+/// The error for a create or update that returned neither an error nor a state.
 pub(super) const NO_STATE_RETURNED: &str = "the provider reported success but returned no state";
 
 impl Resource<'_> {
@@ -45,8 +45,9 @@ impl Resource<'_> {
             (None, Some(error)) if there.state.is_null() => {
                 return Err(complained(self.provider(), error));
             }
-            // The engine deletes whatever a create leaves behind, and tries again. Without a verdict
-            // it probes instead, and `lost_create` records the object with a guard.
+            // After a failed create, the engine would delete the object and retry. `no_verdict`
+            // makes the engine probe instead, and `lost_create` then records the object with a
+            // guard.
             (None, None) => return Err(Failure::no_verdict(class, message)),
             (None, Some(_)) => there.is_half_made = true,
             (Some(before), _) if there.state.is_null() => {

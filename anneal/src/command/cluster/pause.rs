@@ -66,7 +66,8 @@ struct Due {
     may_duplicate: bool,
 }
 
-/// Pages of the audit log that are searched for a restore. Only requests made since then come first.
+/// Pages of the audit log, newest first, that are searched for a restore. Few requests can follow a
+/// restore while the cluster is still paused.
 const AUDIT_PAGES: usize = 10;
 
 const DUE: &[&str] = &["stack", "resource", "action", "because"];

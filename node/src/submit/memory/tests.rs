@@ -15,7 +15,7 @@ fn share(used: u64, expected: u64, is_working: bool) -> Share {
     }
 }
 
-/// Claims by age, and what the one of that number is told when it wants this much on a machine of 1.4 GiB.
+/// Returns the verdict for claim `id` on a machine with 1,400 MiB. `claims` are ordered by age.
 fn judged(claims: &[Share], id: u64, wanted: Share, free: u64) -> Verdict {
     let held = Held {
         claims: (0..).zip(claims.iter().copied()).collect(),
@@ -30,13 +30,13 @@ fn judged(claims: &[Share], id: u64, wanted: Share, free: u64) -> Verdict {
 
 #[test]
 fn what_could_never_fit_is_told_so_and_what_others_hold_is_waited_for() {
-    // 175 MiB are kept.
+    // The headroom is 175 MiB.
     let nothing = share(0, 0, false);
     let alone = |expected| judged(&[nothing], 0, share(0, expected, false), 1_300);
     assert_eq!(alone(1_125), Verdict::Granted);
     let (needed, there) = (1_126 * MIB, 1_125 * MIB);
     assert_eq!(alone(1_126), Verdict::Never { needed, there });
-    // Another is at work: it uses 500 MiB, and will use 100 more.
+    // Another submission is compiling: it uses 500 MiB, and will use 100 more.
     let claims = [nothing, share(500, 600, true)];
     let beside = |expected| judged(&claims, 0, share(0, expected, false), 800);
     assert_eq!(beside(525), Verdict::Granted);
@@ -98,7 +98,7 @@ fn a_small_one_never_waits_behind_a_large_one() {
     assert_ne!(judged(&many, 0, share(0, 2, false), 0), Verdict::Granted);
 }
 
-/// A pool on a machine of which the test says what is free, in MiB.
+/// Returns a pool on a fake machine whose free memory, in MiB, the test controls.
 fn pool(free: u64, patience: Duration) -> (Pool, Arc<AtomicU64>) {
     let free = Arc::new(AtomicU64::new(free));
     let told = Arc::clone(&free);
@@ -170,7 +170,7 @@ async fn what_turns_out_to_need_more_than_there_is_ends_and_says_why() {
             refused
         })
     });
-    // 175 MiB are kept, and it asks for an eighth more than it uses.
+    // The headroom is 175 MiB, and a claim reserves an eighth more than it uses.
     let stopped_at = grown.await.unwrap().expect("it ends");
     assert!((700..=825).contains(&stopped_at), "{stopped_at}");
     let why = claim.check().unwrap_err().to_string();

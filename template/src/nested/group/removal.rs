@@ -66,8 +66,8 @@ pub(super) fn apply(given: &Given<'_>, count: usize, before: &Before<'_>) -> Fou
         let references = deployed.references(before.path, &existing);
         unmatched.retain(|entry| !removals.match_reference(entry, &references, &label(entry)));
     }
-    // A reference without a recorded member may belong to any removed name: exports and older
-    // stacks have no such records. Reusing the name would delete the highest member.
+    // Exports and older stacks do not record which member a reference removed, so the reference may
+    // belong to any removed name. Reusing that name would delete the highest member.
     let is_unresolved = |entry: &String| {
         entry.parse::<usize>().is_err() && !removals.resolved.contains_key(&digest(entry))
     };
