@@ -101,7 +101,7 @@ impl fmt::Display for Location {
     }
 }
 
-/// The value of [`Kept::place`]. Engines of the first release compare this exact string.
+/// The value of [`Kept::place`]. Engines of release `4b966fbe` compare this exact string.
 pub(crate) fn description(project: Option<&str>, configured_region: Option<&str>) -> String {
     format!(
         "project {}, region {}",

@@ -1,4 +1,4 @@
-//! Taking over an object that somebody else has made. Whatever goes wrong, it is left as it is.
+//! Imports an existing object. A failed import leaves the object unchanged.
 
 use anneal_provider::{
     Applied, ApplyRequest, CallContext, Failure, FailureClass, ImportRequest, LookUpRequest,

@@ -101,7 +101,8 @@ fn refusal(
     let (message, waits) = match local {
         Some(Owner { name, same_stack }) => (
             format!(
-                "{id} belongs to {name}, and was left unchanged. Remove it from that stack first                  (`deletion_policy: retain` keeps the object), or choose another name"
+                "{id} belongs to {name}, and was left unchanged. Remove it from that stack first \
+                 (`deletion_policy: retain` keeps the object), or choose another name"
             ),
             // Within a stack the owner may be about to move away. Waiting for its deletion would
             // destroy an object that was meant to be taken over, so the create is simply retried.
@@ -113,7 +114,8 @@ fn refusal(
             let data_dir = data_dir_of(&surroundings.host_dir, cluster)?;
             let (stack, resource) = (&order.facts.stack_name, &order.facts.assignment.name);
             let message = format!(
-                "{id} belongs to a stack of the cluster in {}, and was left unchanged. If that                  cluster no longer manages it: `anneal stack import {stack} {resource} {id}`",
+                "{id} belongs to a stack of the cluster in {}, and was left unchanged. If that \
+                 cluster no longer manages it: `anneal stack import {stack} {resource} {id}`",
                 data_dir.display()
             );
             (message, false)

@@ -29,11 +29,11 @@ impl Api {
                 let as_it_is = || replica.stack(&names.0, &names.1).filter(|now| now.id == id);
                 let now = as_it_is().ok_or_else(Refused::stack_changed)?;
                 if now.deleting {
-                    // Nothing is declared any more.
+                    // The stack declares no resources.
                     return Ok(None);
                 }
                 let found = compiler.inside(replica, (&names.0, &names.1), &now, &resource);
-                // Parts of two revisions need not fit together.
+                // Rows from two revisions may be inconsistent.
                 let has_moved = || as_it_is().is_none_or(|later| later.revision != now.revision);
                 match found {
                     Err(_) if has_moved() => Err(Refused::stack_changed()),

@@ -263,7 +263,7 @@ impl Api {
             if after.is_none() {
                 return Ok(page.reply);
             }
-            // A search through a million must not keep other calls from this thread.
+            // Yield, so that a long search does not block other calls.
             tokio::task::yield_now().await;
         }
     }

@@ -267,7 +267,7 @@ impl Api {
                 &format!("resource {name} is of type {type_name}, which takes no signals"),
             ));
         }
-        // To a policy each signal is one more, for as long as it is there. So many are kept until they are heard.
+        // Each signal to a scaling policy counts separately, so each gets a unique id.
         let id = match *found.type_name == *SCALING_POLICY {
             true => Some(Text::from(drawn(&request).to_string())),
             false => id,

@@ -59,9 +59,9 @@ impl Api {
     ) -> Result<Response<v1::SubmitReply>, Status> {
         let permit = Permit::of(&request)?;
         let mut chunks = Chunks::of(request);
-        // Whoever has no header there is refused, and so is a second one.
+        // The first chunk must be an authorized header; a second header is rejected.
         let first = self.next(&permit, &mut chunks).await?;
-        // One that breaks off here arrives without its end there, and is refused.
+        // An interrupted upload reaches the leader without its end marker, and is rejected.
         let rest = chunks.unpacked.into_iter().map(Ok);
         let rest = tokio_stream::iter(rest).chain(chunks.arriving);
         let rest = rest.map_while(Result::ok);

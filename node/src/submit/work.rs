@@ -76,7 +76,9 @@ impl Submitter {
         let worked = worked.await;
         cancel.0 = None;
         worked.map_err(|error| {
-            Refused::Internal(format!("the submission broke the compiler: {error}"))
+            Refused::Internal(format!(
+                "internal error while compiling the submission: {error}"
+            ))
         })?
     }
 }

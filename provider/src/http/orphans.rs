@@ -52,7 +52,7 @@ pub(super) fn duplicate_risk(properties: &Values) -> Option<&'static str> {
         }
         Some(_) => None,
         None if told.finder().is_some() => {
-            Some("it is found by {instance} or {key}, and the lost cluster used other values")
+            Some("`find` filters by {instance} or {key}, which differed in the lost cluster")
         }
         None if told.idempotency_header.is_some() => {
             Some("it has no `find`, and the lost cluster used another idempotency key")
@@ -86,7 +86,7 @@ impl HttpProvider {
         if found.len() > 1 {
             let ids: Vec<&str> = found.iter().map(|seen| seen.id.as_str()).collect();
             return Err(Failure::refused(format!(
-                "lost clusters have left more than one: {}. Say which: --import {}=ID",
+                "found several objects from lost clusters: {}. Choose one with --import {}=ID",
                 ids.join(", "),
                 ctx.resource
             )));

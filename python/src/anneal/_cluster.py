@@ -30,6 +30,8 @@ _SUBMIT = "/anneal.v1.Stacks/Submit"
 _STATUS = "/anneal.v1.Cluster/Status"
 # The base revision that turns a submission into an inquiry about its request id.
 _INQUIRY_BASE = 2**64 - 1
+# The transport's errors for a member that has died or stalled.
+_LOST = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.UNKNOWN, grpc.StatusCode.DEADLINE_EXCEEDED)
 T = TypeVar("T")
 
 
@@ -74,7 +76,7 @@ class Cluster:
             return self._try_once(lambda channel: self._stream(channel, _SUBMIT, chunks), is_forwarded=True)
         except _MemberLostError as lost:
             try:
-                return self.send(_SUBMIT, [_inquiry(chunks[0])])
+                return self.ask(_SUBMIT, _inquiry(chunks[0]))
             except ClusterError as rejection:
                 if _reason(rejection.__cause__) != "stage_incomplete":
                     raise lost from None
@@ -120,7 +122,7 @@ class Cluster:
     def _stream(self, channel: grpc.Channel, method: str, chunks: Sequence[Any]) -> Any:
         # gRPC starts a thread for each request stream; a single message needs none.
         if len(chunks) == 1:
-            return _method(channel, "unary_unary", method)(chunks[0], timeout=10, metadata=self._metadata)
+            return _method(channel, "unary_unary", method)(chunks[0], timeout=60, metadata=self._metadata)
         return _method(channel, "stream_unary", method)(iter(chunks), timeout=60, metadata=self._metadata)
 
     def _try_once(self, send: Callable[[grpc.Channel], T], *, is_forwarded: bool) -> T:
@@ -133,7 +135,7 @@ class Cluster:
             try:
                 return send(channel)
             except grpc.RpcError as error:
-                is_broken = error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.UNKNOWN) and not _reason(error)
+                is_broken = error.code() in _LOST and not _reason(error)
                 if (is_broken and compiles) or "anneal-leader-lost" in _trailers(error):
                     raise _MemberLostError(
                         f"a member was lost while it compiled this submission ({error.details()}). The submission may have crashed the "

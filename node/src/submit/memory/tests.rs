@@ -29,7 +29,7 @@ fn judged(claims: &[Share], id: u64, wanted: Share, free: u64) -> Verdict {
 }
 
 #[test]
-fn what_could_never_fit_is_told_so_and_what_others_hold_is_waited_for() {
+fn oversized_claim_is_rejected_and_contended_claim_waits() {
     // The headroom is 175 MiB.
     let nothing = share(0, 0, false);
     let alone = |expected| judged(&[nothing], 0, share(0, expected, false), 1_300);
@@ -90,7 +90,7 @@ async fn one_large_allocation_is_checked_in_full() {
 }
 
 #[test]
-fn a_small_one_never_waits_behind_a_large_one() {
+fn small_claim_does_not_wait() {
     let claims = [share(100, 1_100, true), share(0, 0, false)];
     assert_eq!(judged(&claims, 1, share(0, 2, false), 0), Verdict::Granted);
     assert_eq!(judged(&claims, 1, share(0, 3, false), 0), Verdict::Later);
@@ -116,7 +116,7 @@ fn mib(count: usize) -> usize {
 }
 
 #[tokio::test]
-async fn one_more_than_fits_waits_until_another_has_ended() {
+async fn claim_waits_for_released_memory() {
     let (pool, free) = pool(1_000, LONG);
     let (first, second) = (pool.claim(), pool.claim());
     first.expect(0, mib(600)).await.unwrap();
@@ -130,7 +130,7 @@ async fn one_more_than_fits_waits_until_another_has_ended() {
 }
 
 #[tokio::test]
-async fn who_waited_for_long_is_told_to_come_again() {
+async fn waiting_claim_times_out() {
     let (pool, _free) = pool(1_000, Duration::from_millis(1));
     let first = pool.claim();
     first.expect(mib(600), mib(800)).await.unwrap();
@@ -142,7 +142,7 @@ async fn who_waited_for_long_is_told_to_come_again() {
 }
 
 #[tokio::test]
-async fn what_a_large_one_has_just_given_back_counts_as_soon_as_it_can_be_seen() {
+async fn released_memory_is_reused() {
     let (pool, free) = pool(300, LONG);
     let first = pool.claim();
     first.expect(mib(100), mib(100)).await.unwrap();
@@ -158,7 +158,7 @@ async fn what_a_large_one_has_just_given_back_counts_as_soon_as_it_can_be_seen()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_turns_out_to_need_more_than_there_is_ends_and_says_why() {
+async fn growing_claim_fails_with_a_reason() {
     let (pool, free) = pool(1_000, LONG);
     let claim = pool.claim();
     claim.expect(0, mib(40)).await.unwrap();
