@@ -11,6 +11,7 @@ mod object;
 mod occupant;
 mod place;
 mod put;
+mod read;
 mod seen;
 
 use std::sync::Arc;

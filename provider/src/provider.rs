@@ -79,6 +79,20 @@ pub trait Provider: Send + Sync {
     /// What is there, of an instance whose physical id is known.
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure>;
 
+    /// Reads the object that a resource's `external_id` names. No instance owns that object, so
+    /// ownership tags must be ignored, and required properties may be missing. The request has an
+    /// aim during a create or update, and none during a refresh.
+    async fn read_external(
+        &self,
+        ctx: &CallContext,
+        request: ReadRequest<'_>,
+    ) -> Result<Observed, Failure> {
+        match request.aim {
+            Some(_) => self.look(ctx, request).await,
+            None => self.read(ctx, request).await,
+        }
+    }
+
     /// The physical id of what carries the mark or the idempotency key of this instance, if anything does.
     async fn look_up(
         &self,

@@ -24,6 +24,8 @@ pub(crate) enum Ask<'a> {
     Replace(ApplyRequest<'a>),
     /// See what is there.
     Look(ReadRequest<'a>),
+    /// Read the object that `external_id` names.
+    Refer(ReadRequest<'a>),
     /// Take over what is there.
     Import(ImportRequest<'a>),
     /// Take over what a lost cluster has made for the same resource; if there is nothing, make it.
@@ -33,11 +35,11 @@ pub(crate) enum Ask<'a> {
 /// What the provider, or its end, said.
 #[derive(Debug)]
 pub(crate) enum Said {
-    /// To all but an `Ask::Look`.
+    /// The response to any request that is not a read.
     Applied(Result<Applied, Failure>),
     /// An existing object was imported.
     Imported(Applied),
-    /// To an `Ask::Look`.
+    /// The response to `Ask::Look` or `Ask::Refer`.
     Observed(Result<Observed, Failure>),
 }
 
@@ -49,7 +51,7 @@ impl Said {
             Ask::Apply(_) | Ask::Replace(_) | Ask::Import(_) | Ask::Adopt(_) => {
                 Self::Applied(Err(failure))
             }
-            Ask::Look(_) => Self::Observed(Err(failure)),
+            Ask::Look(_) | Ask::Refer(_) => Self::Observed(Err(failure)),
         }
     }
 }
@@ -88,6 +90,7 @@ async fn guarded(provider: &dyn Provider, ctx: &CallContext, ask: Ask<'_>) -> Sa
             Ask::Apply(request) => Said::Applied(provider.apply(ctx, request).await),
             Ask::Replace(request) => Said::Applied(replace(provider, ctx, request).await),
             Ask::Look(request) => Said::Observed(provider.look(ctx, request).await),
+            Ask::Refer(request) => Said::Observed(provider.read_external(ctx, request).await),
             Ask::Import(request) => import::take_over(provider, ctx, request).await,
             Ask::Adopt(sought) => import::adopt(provider, ctx, sought).await,
         }

@@ -187,8 +187,8 @@ pub(super) fn spare_shared_object(replica: &Replica, order: &Order) -> Option<Ac
     }
     let other = replica.read(|machine| machine.co_owner(assignment.instance))?;
     let remark = format!(
-        "the object was left in place: instance {other} has the same id, and deletes the object \
-         when it is removed"
+        "the object was left in place: instance {other} has the same id, and deletes the \
+         object when it is removed"
     );
     Some(ActionResult::Done(Done {
         remark: Some(remark.into()),
@@ -206,7 +206,7 @@ pub(super) fn created_with(ask: Ask<'_>) -> Option<&Values> {
             let aim = request.aim.filter(|aim| aim.action == ActionKind::Create);
             aim?.properties
         }
-        Ask::Apply(_) | Ask::Replace(_) => None,
+        Ask::Apply(_) | Ask::Replace(_) | Ask::Refer(_) => None,
     }
 }
 

@@ -399,7 +399,7 @@ impl Order {
             });
         }
         if let Some(id) = &self.external_id {
-            return Ask::Look(refer::question(type_name, id, &self.properties, prior));
+            return Ask::Refer(refer::question(type_name, id, &self.properties, prior));
         }
         match self.facts.assignment.action {
             Action::Create => Ask::Apply(ApplyRequest::Create {

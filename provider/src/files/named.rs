@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 
 use async_trait::async_trait;
 use rustix::process::geteuid;
-use serde_json::Value;
 
 use super::accounts::Accounts;
 use super::mark::{Marks, Owner};
@@ -20,17 +19,18 @@ use super::place::{
     out_of_time, parent, sync_parent, without_verdict,
 };
 use super::put::{begun_at, forget, put};
+use super::read;
 use super::seen::{Opened, Seen, see};
 use crate::call::CallContext;
 use crate::compare::Comparison;
-use crate::failure::{Failure, FailureClass, Verdict};
+use crate::failure::{Failure, Verdict};
 use crate::identity::{Occupant, OccupantRequest};
 use crate::path::PropertyPath;
 use crate::provider::Provider;
 use crate::read_values::{from_private, mode, text, to_private};
 use crate::request::{
     Applied, ApplyRequest, ImportRequest, LookUpRequest, Made, Observed, Plan, PlanRequest, Prior,
-    PropertyDifference, ReadRequest, Values,
+    ReadRequest, Values,
 };
 use crate::schema::{Capabilities, Kind, OnChange, PropertySchema, Scope, TypeSchema, When};
 
@@ -104,7 +104,7 @@ fn placed<T: Object>(
     T::of(properties, place)
 }
 
-fn made<T: Object>(wanted: &T) -> Made {
+pub(super) fn made<T: Object>(wanted: &T) -> Made {
     let path = as_id(&wanted.place().path);
     let mut attributes = wanted.attributes();
     attributes.insert("path".to_owned(), path.clone().into());
@@ -191,7 +191,20 @@ impl<T: Object> Provider for NamedProvider<T> {
         };
         let path = path_of(ctx, prior.physical_id, made_to_be.as_ref())?;
         let call = ctx.clone();
-        on_disk(move || read(&call, &path, should_be)).await
+        on_disk(move || read::owned(&call, &path, should_be)).await
+    }
+
+    async fn read_external(
+        &self,
+        ctx: &CallContext,
+        request: ReadRequest<'_>,
+    ) -> Result<Observed, Failure> {
+        let prior = request.prior;
+        let declared = request.aim.map_or(prior.properties, |aim| aim.properties);
+        let mut properties = declared.cloned().unwrap_or_default();
+        properties.insert("path".to_owned(), prior.physical_id.into());
+        let wanted = wanted(ctx, &properties, from_private::<T>(prior.private).as_ref())?;
+        on_disk(move || read::external(wanted)).await
     }
 
     async fn look_up(
@@ -304,7 +317,7 @@ fn path_of<T: Object>(
 }
 
 /// Whose the object at `path` is; none if nothing is there.
-fn owner(ctx: &CallContext, path: &Path) -> Result<Option<Owner>, Failure> {
+pub(super) fn owner(ctx: &CallContext, path: &Path) -> Result<Option<Owner>, Failure> {
     match Marks::of(ctx).owner(path, &ctx.instance_id) {
         Ok(owner) => Ok(Some(owner)),
         Err(error) if is_nothing(&error) => Ok(None),
@@ -374,7 +387,7 @@ fn update<T: Object>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Failur
 
 /// What carries our mark and is the engine's own was put there by it, also if the call that did so was lost: nobody else could
 /// have made it.
-fn recognize<T: Object>(wanted: &mut T, there: &Opened) {
+pub(super) fn recognize<T: Object>(wanted: &mut T, there: &Opened) {
     if there.holders.0 == geteuid().as_raw() {
         wanted.place_mut().object = Some(there.identity);
     }
@@ -487,86 +500,4 @@ fn import<T: Object>(ctx: &CallContext, mut wanted: T) -> Result<Made, Failure> 
         .examine(&mut there, &mut made)
         .map_err(|error| before_effect("read", path, &error))?;
     Ok(made)
-}
-
-fn read<T: Object>(ctx: &CallContext, path: &Path, wanted: Option<T>) -> Result<Observed, Failure> {
-    let because = |why: String| Ok(Observed::Absent { because: Some(why) });
-    let owner = match owner(ctx, path)? {
-        None => return Ok(Observed::absent()),
-        Some(Owner::Other(instance)) => {
-            return because(format!(
-                "the {} there belongs to instance {instance}",
-                T::NOUN
-            ));
-        }
-        Some(Owner::Nobody) if !T::REMADE && !is_mount_point(path) => {
-            return because(format!(
-                "the {} there is not the one that was made",
-                T::NOUN
-            ));
-        }
-        Some(owner) => owner,
-    };
-    let failed = |error: io::Error| Failure {
-        class: FailureClass::Transient,
-        ..before_effect("read", path, &error)
-    };
-    let (what, there) = match see(path) {
-        Err(error) if is_nothing(&error) => return Ok(Observed::absent()),
-        seen => match seen.map_err(failed)? {
-            Seen::Open(there) if T::is_kind(&there) => ("", Some(there)),
-            Seen::Open(there) if there.is_dir => ("a directory", None),
-            Seen::Open(_) => ("a file", None),
-            Seen::Other(what) => (what, None),
-        },
-    };
-    let Some(mut wanted) = wanted.filter(|wanted| wanted.place().path == path) else {
-        // Nobody knows what it should be; that is no reason to replace it, an update follows.
-        let found = Made {
-            physical_id: as_id(path),
-            ..Made::default()
-        };
-        let unknown = difference(PropertyPath::default(), Value::Null, "something".into());
-        return Ok(Observed::present(found, vec![unknown]));
-    };
-    let Some(mut there) = there else {
-        if !T::REMADE {
-            return because(format!("{} is {what}", path.display()));
-        }
-        let kind = difference(PropertyPath::default(), T::NOUN.into(), what.into());
-        return Ok(Observed::present(made(&wanted), vec![kind]));
-    };
-    if owner == Owner::Ours {
-        recognize(&mut wanted, &there);
-    }
-    let mut made = made(&wanted);
-    let examined = wanted.examine(&mut there, &mut made).map_err(failed)?;
-    let mut differences: Vec<_> = examined.into_iter().collect();
-    let octal = |mode: u32| Value::from(format!("{mode:04o}"));
-    if owner == Owner::Nobody && !T::REMADE {
-        // A file system that is mounted over it has a mode and a mark of its own.
-        return Ok(Observed::present(made, differences));
-    }
-    if there.mode != wanted.place().mode {
-        let (desired, found) = (octal(wanted.place().mode), octal(there.mode));
-        differences.push(difference(PropertyPath::property("mode"), desired, found));
-    }
-    differences.extend(wanted.place().accounts.differences(there.holders));
-    if owner != Owner::Ours {
-        let desired = ctx.instance_id.clone().into();
-        differences.push(difference(
-            PropertyPath::property("mark"),
-            desired,
-            "none".into(),
-        ));
-    }
-    Ok(Observed::present(made, differences))
-}
-
-fn difference(path: PropertyPath, desired: Value, found: Value) -> PropertyDifference {
-    PropertyDifference {
-        path,
-        desired,
-        found,
-    }
 }
