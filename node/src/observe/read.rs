@@ -261,7 +261,11 @@ impl Reader {
             aim: None,
         };
         let ctx = self.context(settled, configured.config);
-        let read = tokio::time::timeout(READ_TIME, provider.read(&ctx, request));
+        let read = match external_id {
+            Some(_) => provider.read_external(&ctx, request),
+            None => provider.read(&ctx, request),
+        };
+        let read = tokio::time::timeout(READ_TIME, read);
         Ok(match read.await {
             Err(_) => Outcome::Failed(format!("no answer within {} s", READ_TIME.as_secs())),
             Ok(Err(failure)) => {
