@@ -101,8 +101,8 @@ fn refusal(
     let (message, waits) = match local {
         Some(Owner { name, same_stack }) => (
             format!(
-                "{id} belongs to {name}, and was left unchanged. Remove it from that stack first \
-                 (`deletion_policy: retain` keeps the object), or choose another name"
+                "{id} belongs to {name}, and was left unchanged. Remove it from that stack \
+                 first (`deletion_policy: retain` keeps the object), or choose another name"
             ),
             // Within a stack the owner may be about to move away. Waiting for its deletion would
             // destroy an object that was meant to be taken over, so the create is simply retried.

@@ -27,6 +27,12 @@ impl Told {
             }
             Err(_) => (url, String::new()),
         };
+        let location = match action.body.as_ref().filter(|_| !self.is_addressed_by_url()) {
+            Some(body) if names_us(&body.to_string()) => return IdScope::Instance,
+            // An RPC endpoint serves all collections at one URL, and the body selects among them.
+            Some(body) => json!([location, body]).to_string(),
+            None => location,
+        };
         let mut headers: Vec<(String, &str)> = (self.headers.iter().chain(&action.headers))
             .map(|(name, value)| (name.to_ascii_lowercase(), value.as_str()))
             .filter(|(name, _)| !TRANSPORT_HEADERS.contains(&name.as_str()))
@@ -40,7 +46,12 @@ impl Told {
         IdScope::Exclusive { location, account }
     }
 
-    /// The request whose URL names the object. `None` if the resource owns no object that a later
+    /// Whether a URL alone names the object.
+    fn is_addressed_by_url(&self) -> bool {
+        self.needs_id() || self.create.as_ref().is_some_and(|it| it.method == "PUT")
+    }
+
+    /// The request that names the object. `None` if the resource owns no object that a later
     /// request could reach: the resource only reads, or only sends a POST.
     fn addressing_action(&self) -> Option<&Action> {
         let create = self.create.as_ref()?;
@@ -51,6 +62,8 @@ impl Told {
         };
         let by_id = later().find(|action| action.needs_id());
         let put = Some(create).filter(|create| create.method == "PUT");
-        by_id.or(put).or_else(|| later().next())
+        let mut without_content = [&self.delete, &self.read].into_iter().flatten();
+        let by_body = without_content.find(|action| action.body.is_some());
+        by_id.or(put).or(by_body).or_else(|| later().next())
     }
 }

@@ -162,7 +162,8 @@ fn adopt_does_not_take_the_directory_of_a_live_stack() {
     let properties = json!({"path": path, "adopt": true, "force": true});
     let directory = json!({"data": {"type": "Anneal::Directory", "properties": properties}});
     up(&cluster, "owner", directory.clone());
-    is_refused(&cluster, "second", directory, "of stack owner");
+    let reason = "of stack owner, and was left unchanged. Remove it from that stack first (";
+    is_refused(&cluster, "second", directory, reason);
     delete(&cluster, "second");
     assert!(path.exists());
 }
@@ -187,4 +188,62 @@ fn overwrite_spares_the_file_of_another_local_cluster_while_its_state_exists() {
     fs::remove_dir_all(root.path().join("one")).expect("it exists");
     assert_eq!(up_in("three").code, 0);
     assert_eq!(read(&path), "three");
+}
+
+#[test]
+fn objects_that_one_rpc_endpoint_deletes_do_not_collide() {
+    let (cluster, service) = (Cluster::start(1, &[]), RestService::start());
+    let object = |collection: &str| {
+        let call = json!({"collection": collection, "target": "{id}"});
+        let requests = json!({
+            "url": service.url,
+            "create": {"path": format!("/{collection}")},
+            "read": null,
+            "delete": {"method": "POST", "path": "/rpc", "body": call},
+        });
+        service.resource(collection, collection, requests)
+    };
+    let resources = json!({"user": object("users"), "group": object("groups")});
+    up(&cluster, "rpc", resources);
+    assert_eq!(service.names(), ["groups", "users"]);
+}
+
+#[test]
+fn external_files_and_directories_are_read_whoever_owns_them() {
+    let cluster = Cluster::start(1, &[]);
+    let at = |name: &str| cluster.dir().join(name);
+    fs::write(at("plain"), "text").expect("a file");
+    fs::create_dir(at("directory")).expect("a directory");
+    up(&cluster, "owner", file(&at("owned"), "text"));
+    let external =
+        |type_name: &str, name: &str| json!({"type": type_name, "external_id": at(name)});
+    let mut resources = json!({
+        "plain": external("Anneal::File", "plain"),
+        "owned": external("Anneal::File", "owned"),
+        "directory": external("Anneal::Directory", "directory"),
+    });
+    resources["owned"]["properties"] = json!({"content": "text"});
+    up(&cluster, "reader", resources);
+
+    let anneal = cluster.anneal();
+    let attribute = |stack, resource, name: &str| {
+        let shown = anneal.json(&["resource", "show", stack, resource]);
+        shown.expect("the resource")["attributes"][name].take()
+    };
+    let (digest, path) = (attribute("owner", "file", "digest"), at("directory"));
+    assert_eq!(attribute("reader", "plain", "digest"), digest);
+    assert_eq!(attribute("reader", "directory", "path"), json!(path));
+    let check = || anneal.run(&["stack", "check", "reader"]).out;
+    assert!(check().contains("3 resources read, 0 not as desired, 0 could"));
+    up(&cluster, "owner", file(&at("owned"), "changed"));
+    assert!(check().contains("1 not as desired"));
+
+    delete(&cluster, "reader");
+    assert_eq!(
+        [read(&at("plain")), read(&at("owned"))],
+        ["text", "changed"]
+    );
+    assert!(path.exists());
+    let missing = json!({"file": external("Anneal::File", "missing")});
+    is_refused(&cluster, "missing", missing, "which external_id names");
 }
