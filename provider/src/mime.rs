@@ -107,6 +107,17 @@ fn write_encoded(text: &str, message: &mut String) {
     }
 }
 
+/// Returns the decoded bodies of the base64 parts that occur anywhere in `text`.
+pub fn decoded_parts(text: &str) -> impl Iterator<Item = String> {
+    let parts = text.split("Content-Transfer-Encoding: base64\n").skip(1);
+    parts.filter_map(|part| {
+        let after_head = part.lines().skip_while(|line| !line.is_empty()).skip(1);
+        let body = after_head.take_while(|line| !line.is_empty() && !line.starts_with("--"));
+        let bytes = BASE64.decode(body.collect::<String>()).ok()?;
+        Some(String::from_utf8_lossy(&bytes).into_owned())
+    })
+}
+
 /// A subtype is one word, whatever was declared.
 fn word(subtype: &str) -> String {
     let kept = subtype

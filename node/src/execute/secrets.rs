@@ -10,6 +10,9 @@ const TELLING_CHARACTERS: usize = 4;
 /// What stands for a secret.
 const MASK: &str = "***";
 
+/// Schemes of the `Authorization` header. Servers quote the credentials without the scheme.
+const AUTHORIZATION_SCHEMES: [&str; 5] = ["ApiKey", "Basic", "Bearer", "OAuth", "Token"];
+
 /// What is secret among the properties of a resource.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Secrets {
@@ -54,8 +57,19 @@ pub(crate) fn texts_at(properties: &Json, pointers: &[String]) -> Vec<String> {
 /// The texts of a value that is secret as a whole.
 pub(crate) fn texts_of(secret: &Json) -> Vec<String> {
     let mut texts = Vec::new();
-    each_text(secret, &mut |text| texts.push(text.to_owned()));
+    each_text(secret, &mut |text| {
+        texts.push(text.to_owned());
+        texts.extend(credentials_in(text).map(str::to_owned));
+    });
     texts
+}
+
+/// The credentials in the value of an `Authorization` header.
+fn credentials_in(header: &str) -> Option<&str> {
+    let (scheme, credentials) = header.split_once(' ')?;
+    let mut schemes = AUTHORIZATION_SCHEMES.iter();
+    let is_header = schemes.any(|known| known.eq_ignore_ascii_case(scheme));
+    Some(credentials.trim()).filter(|it| is_header && !it.is_empty())
 }
 
 /// Whether a value carries one of the secrets.

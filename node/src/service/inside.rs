@@ -54,10 +54,11 @@ impl Api {
         whole.outputs = showing.outputs(&found.outputs);
         whole.members = showing.outputs(&found.members);
         if let Some(redactor) = &showing.redactor {
-            whole
-                .members
-                .iter_mut()
-                .for_each(|it| redactor.group_member(it));
+            let group = asked.path.trim_end_matches('/');
+            for member in &mut whole.members {
+                redactor.scan_member(&format!("{group}/{}", member.name));
+                redactor.group_member(member);
+            }
         }
         let values = showing.outputs(found.parameters.iter().map(|(value, _)| value));
         let hidden = found.parameters.iter().map(|(_, hidden)| *hidden);

@@ -53,9 +53,17 @@ fn group() -> PropertySchema {
 fn schema(name: &str, description: &str, properties: Vec<PropertySchema>) -> TypeSchema {
     let mut schema = TypeSchema::new(name, description);
     schema.properties = properties;
+    // The text escapes or encodes this property, so a search would miss its secrets.
+    let source = match name {
+        CLOUD => "cloud_config",
+        PARTS => "parts",
+        COMPONENT => "configs",
+        _ => "config",
+    };
     schema.attributes = vec![
-        AttributeSchema::new("config", Kind::String, "The text."),
-        AttributeSchema::new("definition", Kind::Map, "All of it, for deployments."),
+        AttributeSchema::new("config", Kind::String, "The text.").computed_from(source),
+        AttributeSchema::new("definition", Kind::Map, "All of it, for deployments.")
+            .computed_from(source),
     ];
     schema.reference = Reference::Attribute("config".to_owned());
     schema.known_elsewhere = true;

@@ -43,11 +43,14 @@ impl Default for ValueProvider {
             },
             PropertySchema::new("type", &[Kind::String], "What the value must be.").words(&TYPES),
         ];
-        schema.attributes = vec![AttributeSchema::new(
-            "value",
-            Kind::Any,
-            "The value, of the type that was asked for.",
-        )];
+        schema.attributes = vec![
+            AttributeSchema::new(
+                "value",
+                Kind::Any,
+                "The value, of the type that was asked for.",
+            )
+            .computed_from("value"),
+        ];
         schema.known_elsewhere = true;
         without_outside(&mut schema);
         Self {

@@ -8,11 +8,13 @@ use serde_json::Value;
 
 use super::{
     Loaded, Redactor,
+    external_types::ExternalTypes,
     source::{Masking, parse_template, scrub_document},
 };
 use crate::{
     service::mask::MASK,
     submit::{NothingKnown, Refused, Stored as _, each_desired, read_fragment},
+    worker::declared_schemas,
 };
 
 /// Parses a stored document. An empty string is a document that the stack does not have.
@@ -56,6 +58,24 @@ impl Redactor {
         Ok(())
     }
 
+    /// Loads the schemas of worker types, unless they are loaded. Must precede [`Self::scan_definition`].
+    fn load_external_types(&self) {
+        let scanner = &mut self.loaded.borrow_mut().scanner;
+        scanner.external_types.get_or_insert_with(|| {
+            let declared = self.replica.read(|state| state.declared_types().clone());
+            ExternalTypes::new(declared_schemas(&declared))
+        });
+    }
+
+    /// Scans the definition of the group member `name`. Must precede the redaction of its source.
+    pub(in crate::service) fn scan_member(&self, name: &str) {
+        self.load_external_types();
+        if let Some(desired) = self.replica.desired(self.stack, name) {
+            // Without the definition, all properties of a Terraform type are masked.
+            let _ = self.scan_definition(&desired);
+        }
+    }
+
     /// Records the secret properties of a plugin or worker type. Its schema is not available here,
     /// but the compiler has marked those properties in the definition.
     fn scan_definition(&self, desired: &DesiredRow) -> Result<(), Refused> {
@@ -71,8 +91,12 @@ impl Redactor {
         };
         let definition = self.replica.definition(digest)?;
         let evaluated = evaluate_partial(&definition.body, &NothingKnown);
+        let evaluated = evaluated.map_err(Refused::storage)?;
         let scanner = &mut self.loaded.borrow_mut().scanner;
-        for pointer in evaluated.map_err(Refused::storage)?.sensitive {
+        if let Some(types) = &mut scanner.external_types {
+            types.add_definition(&definition.type_name, evaluated.properties);
+        }
+        for pointer in evaluated.sensitive {
             let mut steps = pointer.rsplit('/');
             if let Some(key) = steps.find(|step| step.parse::<usize>().is_err()) {
                 scanner.add_secret_property(&key.replace("~1", "/").replace("~0", "~"));
@@ -97,8 +121,9 @@ impl Redactor {
             });
             result
         };
-        self.scan_head(head)?;
+        self.load_external_types();
         for_each(&|desired| self.scan_definition(desired))?;
+        self.scan_head(head)?;
         for_each(&|desired| {
             self.scan_fragment(&read_fragment(&self.replica.blob(desired.fragment)?)?)
         })

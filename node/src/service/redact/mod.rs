@@ -11,6 +11,7 @@
 //! The work per response is bounded by the limits below, not by the size of the stack.
 
 mod documents;
+mod external_types;
 mod logs;
 mod responses;
 mod secret_set;

@@ -5,6 +5,7 @@ use std::{
     ops::Range,
 };
 
+use anneal_provider::mime::decoded_parts;
 use serde_json::Value;
 
 use crate::{execute::secrets::texts_of, service::mask::MASK};
@@ -64,11 +65,21 @@ impl SecretSet {
     }
 
     pub(super) fn occurs_in(&self, text: &str) -> bool {
-        self.matches(text).next().is_some()
+        self.matches(text).next().is_some() || self.occurs_encoded_in(text)
+    }
+
+    /// Whether a base64 part of a MIME message contains a secret. Earlier releases stored such
+    /// messages without marking them as sensitive.
+    fn occurs_encoded_in(&self, text: &str) -> bool {
+        self.len > 0 && decoded_parts(text).any(|part| self.matches(&part).next().is_some())
     }
 
     /// Masks every secret in `text`, and returns whether there was any.
     pub(super) fn scrub(&self, text: &mut String) -> bool {
+        if self.occurs_encoded_in(text) {
+            MASK.clone_into(text);
+            return true;
+        }
         let mut scrubbed = String::new();
         let mut end = 0;
         for found in self.matches(text) {

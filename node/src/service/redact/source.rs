@@ -7,14 +7,19 @@
 use std::collections::{BTreeSet, HashSet};
 
 use anneal_provider::{Nested, PropertySchema, Registry, is_hosted};
-use anneal_template::{Limits, document, folder_of, nests, path_from};
+use anneal_template::{Limits, document, folder_of, functions, nests, path_from};
 use serde_json::{Map, Value};
 
-use super::secret_set::SecretSet;
+use super::{
+    external_types::{ExternalTypes, is_terraform_type},
+    secret_set::SecretSet,
+};
 use crate::service::mask::MASK;
 
 /// Functions whose argument is a name rather than a value.
 const REFERENCES: [&str; 5] = ["get_param", "get_attr", "get_resource", "Ref", "Fn::GetAtt"];
+/// Functions whose arguments have the same keys as their result.
+const COMBINING: [&str; 3] = ["if", "list_concat", "map_merge"];
 const GET_FILE: &str = "get_file";
 /// Every template contains one of these strings, as part of its version key.
 const VERSION_KEYS: [&str; 2] = ["heat_template_version", "TemplateFormatVersion"];
@@ -35,6 +40,8 @@ pub(super) struct SourceScanner {
     /// Files that `get_file` reads in a secret position.
     secret_files: BTreeSet<String>,
     scanned_files: HashSet<(String, blake3::Hash)>,
+    /// Loaded only for responses that contain source.
+    pub(super) external_types: Option<ExternalTypes>,
 }
 
 /// One pass that replaces the secrets in documents and adds them to `secrets`.
@@ -69,6 +76,17 @@ fn is_hidden(declaration: &Value) -> bool {
 
 fn is_reference(entries: &Map<String, Value>) -> bool {
     entries.len() == 1 && REFERENCES.iter().any(|name| entries.contains_key(*name))
+}
+
+/// Returns the name of the function if `entries` is a function call.
+fn called_function(entries: &Map<String, Value>) -> Option<&str> {
+    let name = entries
+        .keys()
+        .next()
+        .filter(|_| entries.len() == 1)?
+        .as_str();
+    let is_function = name == "Ref" || name.starts_with("Fn::") || functions().any(|it| it == name);
+    is_function.then_some(name)
 }
 
 fn add_secret_keys(properties: &[PropertySchema], keys: &mut BTreeSet<String>) {
@@ -257,6 +275,7 @@ impl Masking<'_> {
 
     fn properties(&mut self, type_name: &str, properties: &mut Value) {
         let (mut secret_keys, mut hidden_keys) = (BTreeSet::new(), BTreeSet::new());
+        let mut terraform_types = Vec::new();
         for name in self.scanner.resolve(type_name) {
             match self.registry.schema(&name) {
                 Some(schema) if !nests(&name) && !is_hosted(&name) => {
@@ -264,11 +283,46 @@ impl Masking<'_> {
                 }
                 _ => hidden_keys.clone_from(&self.scanner.hidden),
             }
+            if let Some(types) = &self.scanner.external_types {
+                secret_keys.extend(types.worker_secrets(&name).cloned());
+                if is_terraform_type(&name) {
+                    terraform_types.push(name);
+                }
+            }
         }
         // Secret properties such as HTTP headers also hold ordinary strings, so only the values
         // of hidden parameters are searched for elsewhere.
         self.keys(properties, &hidden_keys, true);
         self.keys(properties, &secret_keys, false);
+        for name in terraform_types {
+            self.uncompiled_keys(&name, properties);
+        }
+    }
+
+    /// Masks the literals under every key that no definition of the Terraform type has.
+    fn uncompiled_keys(&mut self, type_name: &str, value: &mut Value) {
+        match value {
+            Value::Array(items) => {
+                for item in items {
+                    self.uncompiled_keys(type_name, item);
+                }
+            }
+            Value::Object(entries) => {
+                let function = called_function(entries);
+                if function.is_some_and(|name| !COMBINING.contains(&name)) {
+                    return;
+                }
+                let is_call = function.is_some();
+                for (key, inner) in entries {
+                    let types = self.scanner.external_types.as_ref();
+                    match is_call || types.is_some_and(|it| it.is_compiled(type_name, key)) {
+                        true => self.uncompiled_keys(type_name, inner),
+                        false => self.literals(inner, false),
+                    }
+                }
+            }
+            _ => {}
+        }
     }
 
     /// Masks the literals under any of `keys`, at any depth of `value`.

@@ -4,6 +4,7 @@
 //! the test until `rpc.rs` or `rest.rs` states what a viewer gets from it.
 
 mod fixture;
+mod indirect;
 mod rest;
 mod rpc;
 

@@ -1,0 +1,71 @@
+//! Determines which properties of worker and Terraform types may be secret.
+//!
+//! The cluster stores the schemas of worker types. The schema of a Terraform type is only available
+//! from its plugin, which a viewer's request must not start. The compiler has marked the secret
+//! properties in the stack's definitions, but a resource that a condition excludes has no
+//! definition, and neither has the member of an empty group. So a property of a Terraform type is
+//! shown only if some definition of that type has it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anneal_provider::{TypeSchema, is_hosted};
+use anneal_template::nests;
+use serde_json::{Map, Value};
+
+/// The known properties of the types that are not built in.
+pub(super) struct ExternalTypes {
+    worker_secrets: BTreeMap<String, BTreeSet<String>>,
+    /// The keys, at any depth, of the properties in the definitions of each Terraform type.
+    compiled_keys: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl ExternalTypes {
+    pub(super) fn new(worker_types: impl Iterator<Item = TypeSchema>) -> Self {
+        let worker_secrets = worker_types.map(|schema| {
+            let secrets = schema.properties.into_iter().filter(|it| it.secret);
+            (schema.name, secrets.map(|it| it.name).collect())
+        });
+        Self {
+            worker_secrets: worker_secrets.collect(),
+            compiled_keys: BTreeMap::new(),
+        }
+    }
+
+    /// Records the properties of a compiled definition.
+    pub(super) fn add_definition(&mut self, type_name: &str, properties: Map<String, Value>) {
+        if is_terraform_type(type_name) {
+            let keys = self.compiled_keys.entry(type_name.to_owned()).or_default();
+            add_keys(Value::Object(properties), keys);
+        }
+    }
+
+    /// Returns the secret properties of a worker type.
+    pub(super) fn worker_secrets(&self, type_name: &str) -> impl Iterator<Item = &String> {
+        self.worker_secrets.get(type_name).into_iter().flatten()
+    }
+
+    /// Whether a definition of the Terraform type has a property or nested key with this name.
+    pub(super) fn is_compiled(&self, type_name: &str, key: &str) -> bool {
+        let keys = self.compiled_keys.get(type_name);
+        keys.is_some_and(|keys| keys.contains(key))
+    }
+}
+
+/// Whether `name` is `PROVIDER_TYPE` or `data.TYPE`. Other maps also have the keys `type` and
+/// `properties`, such as a JSON schema in a request body.
+pub(super) fn is_terraform_type(name: &str) -> bool {
+    is_hosted(name) && !nests(name) && (name.contains('_') || name.starts_with("data."))
+}
+
+fn add_keys(value: Value, keys: &mut BTreeSet<String>) {
+    match value {
+        Value::Array(items) => items.into_iter().for_each(|item| add_keys(item, keys)),
+        Value::Object(entries) => {
+            for (key, inner) in entries {
+                keys.insert(key);
+                add_keys(inner, keys);
+            }
+        }
+        _ => {}
+    }
+}
