@@ -3,6 +3,7 @@
 mod export;
 mod moving;
 mod references;
+mod viewer;
 
 use std::collections::BTreeMap;
 use std::fs;
