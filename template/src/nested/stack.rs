@@ -75,7 +75,8 @@ impl ResourceCompiler<'_, '_> {
             }
         };
         let templates = self.templates.clone();
-        let loaded = templates.of_text(&text, &stem.name, scope, self.collector)?;
+        let defaults = &self.around.environment.defaults;
+        let loaded = templates.of_text(&text, &stem.name, defaults, scope, self.collector)?;
         let providers = region.map(|region| self.around.providers.in_region(region));
         let around = Surroundings {
             providers: providers.as_ref().unwrap_or(self.around.providers),

@@ -70,6 +70,7 @@ impl Templates {
     pub(crate) fn load(
         &self,
         name: &str,
+        defaults: &BTreeMap<String, Given>,
         scope: Scope<'_>,
         collector: &mut Collector,
     ) -> Result<Option<Rc<Loaded>>, String> {
@@ -77,7 +78,7 @@ impl Templates {
         let Some((path, content)) = found else {
             return Err(format!("the template {name:?} was not supplied"));
         };
-        Ok(self.read(path, content, scope, collector))
+        Ok(self.read(path, content, defaults, scope, collector))
     }
 
     /// The template that has this text. If it came from a file, what it names is found from there.
@@ -85,17 +86,18 @@ impl Templates {
         &self,
         text: &str,
         resource: &str,
+        defaults: &BTreeMap<String, Given>,
         scope: Scope<'_>,
         collector: &mut Collector,
     ) -> Option<Rc<Loaded>> {
         budget::spend(scope.files.len() / KEYS_PER_STEP).ok()?;
         let mut files = scope.files.iter();
         if let Some((path, content)) = files.find(|(_, content)| ***content == *text.as_bytes()) {
-            return self.read(path, content, scope, collector);
+            return self.read(path, content, defaults, scope, collector);
         }
         let name = format!("template of {}", resource.replace('/', "."));
         let path = files::path_from(scope.level.folder, &name);
-        self.read(&path, text.as_bytes(), scope, collector)
+        self.read(&path, text.as_bytes(), defaults, scope, collector)
     }
 
     /// Returns a file and all that it includes, transitively.
@@ -131,6 +133,7 @@ impl Templates {
         &self,
         path: &str,
         content: &[u8],
+        defaults: &BTreeMap<String, Given>,
         scope: Scope<'_>,
         collector: &mut Collector,
     ) -> Option<Rc<Loaded>> {
@@ -148,7 +151,13 @@ impl Templates {
                 None
             }
         };
-        let loaded = loaded.map(Rc::new);
+        let loaded = loaded.map(|mut loaded| {
+            // A parameter that `parameter_defaults` supplies need not be given as a property.
+            for (name, property) in &mut loaded.schema.properties {
+                property.required &= defaults.get(name).is_none_or(|it| it.value.is_null());
+            }
+            Rc::new(loaded)
+        });
         self.loaded
             .borrow_mut()
             .insert(path.to_owned(), loaded.clone());

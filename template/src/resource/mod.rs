@@ -308,7 +308,11 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
             ));
         }
         if is_template_file(&resolved) {
-            return match self.templates.load(&resolved, scope, self.collector) {
+            let defaults = &self.around.environment.defaults;
+            return match self
+                .templates
+                .load(&resolved, defaults, scope, self.collector)
+            {
                 Ok(Some(loaded)) => {
                     let facade = self.around.catalog.resource_type(type_name);
                     match facade.and_then(|facade| loaded.lacks(type_name, facade)) {

@@ -320,3 +320,32 @@ fn member_choice_and_cooldown_survive_a_leader_change_and_a_rollback() {
     run("stack update pool -f pool.yaml -p size=4 --wait=2m");
     has(&["0", "2", "5", "6"]);
 }
+
+#[test]
+fn parameter_defaults_supply_required_parameters_of_nested_templates() {
+    let cluster = Cluster::start(1, &[]);
+    let outer = "heat_template_version: 2021-04-16
+resources:
+  direct: { type: inner.yaml }
+  group: { type: OS::Heat::ResourceGroup, properties: { resource_def: { type: inner.yaml } } }
+  stack: { type: OS::Heat::Stack, properties: { template: { get_file: inner.yaml } } }";
+    let inner = "heat_template_version: 2021-04-16
+parameters: { zone: { type: string } }
+resources: { zone: { type: OS::Heat::Value, properties: { value: { get_param: zone } } } }";
+    for (name, text) in [
+        ("app.yaml", outer),
+        ("inner.yaml", inner),
+        ("north.yaml", "parameter_defaults: { zone: north }"),
+        ("blank.yaml", "parameter_defaults: { zone: null }"),
+    ] {
+        fs::write(cluster.dir().join(name), text).expect("a file");
+    }
+    let anneal = cluster.anneal();
+    let refused = anneal.run(&["up", "app.yaml", "-e", "blank.yaml"]);
+    assert!(refused.err.contains("\"zone\" is required"), "{refused:?}");
+    anneal.ok(&["up", "app.yaml", "-e", "north.yaml"]);
+    for name in ["direct/zone", "group/0/zone", "stack/zone"] {
+        let shown = anneal.json(&["resource", "show", "app", name]);
+        assert_eq!(shown.expect("a resource")["attributes"]["value"], "north");
+    }
+}
