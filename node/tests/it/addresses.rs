@@ -149,6 +149,9 @@ async fn others_are_told_the_advertised_address() {
     let listed = second.replica().members().await;
     let found = listed.iter().find(|member| member.address == advertised);
     assert!(found.is_some_and(|member| member.reachable), "{listed:?}");
-    second.replica().linearize().await.unwrap();
+    eventually_async("the second member can read", async || {
+        second.replica().linearize().await.ok()
+    })
+    .await;
     stop(vec![first, second]).await;
 }

@@ -454,8 +454,8 @@ async fn a_command_that_becomes_another_users_is_told_of_and_its_instance_stays_
         |path: &str, mode| fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
     let (guard, program) = (host.path("guard"), host.path("program"));
     open(&host.path(""), 0o755);
-    fs::copy(env!("CARGO_BIN_EXE_anneal-companion"), &program).unwrap();
-    open(&program, 0o755);
+    let companion = fs::read(env!("CARGO_BIN_EXE_anneal-companion")).unwrap();
+    anneal_test_support::write_executable(&program, companion);
     let may = "--inh-caps=+setuid,+setgid --ambient-caps=+setuid,+setgid";
     let nobody =
         format!("exec setpriv --reuid=65534 --regid=65534 --clear-groups {may} {program} \"$@\"");

@@ -7,6 +7,7 @@ use std::{
     process::{Command, Output, Stdio},
 };
 
+use anneal_test_support::write_executable;
 use anneal_tests::{Anneal, Cluster, PATIENCE, binary, eventually};
 use rustix::process::geteuid;
 use tempfile::TempDir;
@@ -28,10 +29,9 @@ impl Other {
         fs::set_permissions(home.path(), Permissions::from_mode(0o755)).expect("it is ours");
         let program = home.path().join("anneal");
         // Where the build is, others may not look.
-        let linked = fs::hard_link(binary(), &program);
-        linked
-            .or_else(|_| fs::copy(binary(), &program).map(drop))
-            .expect("a program");
+        if fs::hard_link(binary(), &program).is_err() {
+            write_executable(&program, fs::read(binary()).expect("the binary"));
+        }
         Self {
             endpoints: cluster.endpoints(),
             home,

@@ -75,8 +75,9 @@ fn every_integration_test_file_is_a_module() {
         .collect();
     assert!(!directories.is_empty(), "{members}");
     while let Some(directory) = directories.pop() {
-        let read = |name| fs::read_to_string(directory.join(name));
-        let parent = read("main.rs").or_else(|_| read("mod.rs")).unwrap();
+        let inside = ["main.rs", "mod.rs"].map(|name| directory.join(name));
+        let parents = inside.into_iter().chain([directory.with_extension("rs")]);
+        let parent: String = parents.flat_map(fs::read_to_string).collect();
         for entry in directory.read_dir().unwrap() {
             let path = entry.unwrap().path();
             let name = path.file_stem().unwrap().to_str().unwrap();
