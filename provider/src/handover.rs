@@ -27,7 +27,7 @@ pub enum HandoverStep<'a> {
     /// The successor was not created, or has been deleted: undo [`Release`](Self::Release). An error
     /// is only logged.
     Restore,
-    /// The predecessor is about to be deleted before its successor exists: keep the data that the
-    /// successor may need. An error fails the delete.
+    /// The object is about to be deleted, but its resource is still declared: keep the data that
+    /// outlives a replacement. An error fails the delete.
     Preserve,
 }

@@ -181,6 +181,12 @@ pub trait Provider: Send + Sync {
         )))
     }
 
+    /// Whether `given` is another spelling that [`import`](Self::import) accepts for the object with
+    /// this physical id. Repeating an import with such an id changes nothing. Must not block.
+    fn is_import_alias(&self, _type_name: &str, _given: &str, _physical_id: &str) -> bool {
+        false
+    }
+
     /// Moves exclusive attachments between an object and its replacement. The engine calls this during
     /// a create, delete or probe of either object.
     async fn hand_over(

@@ -223,9 +223,16 @@ impl Submitter {
         imports.retain(|import| {
             let has = self.replica.read(|state| {
                 let resource = state.resource(state.resource_named(stack, &import.resource)?)?;
-                resource.current?.row.physical_id.clone()
+                let row = resource.current?.row;
+                let (type_name, _) = state.definition(row.definition)?;
+                Some((type_name.clone(), row.physical_id.clone()?))
             });
-            has.as_ref() != Some(&import.object.physical_id)
+            let Some((type_name, id)) = has else {
+                return true;
+            };
+            let given = &import.object.physical_id;
+            let provider = self.compilers.built_in.registry.provider(&type_name);
+            id != *given && !provider.is_some_and(|it| it.is_import_alias(&type_name, given, &id))
         });
     }
 
