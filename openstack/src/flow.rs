@@ -54,6 +54,7 @@ impl Flow<'_> {
         let object = created.inspect_err(|_| self.call.cloud.found.forget())?;
         let physical_id = id(&object)?.to_owned();
         self.call.cloud.remember(&self.row().collection, &object);
+        let own = object[OWN].clone();
         let all: BTreeSet<String> = properties.keys().cloned().collect();
         let made = async {
             let object = self.named(object, properties).await?;
@@ -61,7 +62,7 @@ impl Flow<'_> {
         };
         made.await
             .map(Applied::Done)
-            .map_err(|failure| self.after_effect(&physical_id, failure))
+            .map_err(|failure| self.after_effect(&physical_id, own, failure))
     }
 
     /// Has what was made sleep, or wake. One that a person has suspended stays as it is.
@@ -96,7 +97,7 @@ impl Flow<'_> {
     }
 
     /// From here on something is there, whatever goes wrong.
-    fn after_effect(&self, physical_id: &str, failure: Failure) -> Failure {
+    fn after_effect(&self, physical_id: &str, own: Value, failure: Failure) -> Failure {
         let retry_after = failure.retry_after;
         match (failure.class, &failure.verdict) {
             // It may yet become what it should be: whoever goes on finds it.
@@ -104,9 +105,13 @@ impl Flow<'_> {
                 Failure::no_verdict(failure.class, failure.message).after(retry_after)
             }
             (class, _) => {
+                let kept = Kept {
+                    own,
+                    ..self.half_made()
+                };
                 let made = Made {
                     physical_id: physical_id.to_owned(),
-                    private: self.half_made().written(),
+                    private: kept.written(),
                     ..Made::default()
                 };
                 Failure::left_behind(class, made, failure.message).after(retry_after)
@@ -381,7 +386,8 @@ impl Flow<'_> {
         let mut kept = Kept::of(prior.private);
         let found = self.known_id(prior).await?;
         if found.is_some() {
-            let known = kept.unwrap_or_else(|| self.half_made());
+            let mut known = kept.unwrap_or_else(|| self.half_made());
+            known.previous = prior.properties.cloned();
             kept = Some(self.with_own(known, prior.properties).await?);
         }
         if let Some(physical_id) = &found {

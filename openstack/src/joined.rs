@@ -4,7 +4,9 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{Diagnostic, Failure, PropertyPath, TypeSchema, Values, physical_name};
+use anneal_provider::{
+    Diagnostic, Failure, OnChange, PropertyPath, TypeSchema, Values, physical_name,
+};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
@@ -13,6 +15,10 @@ use crate::flow::{Leftovers, OWN, names_only};
 use crate::mark::known;
 use crate::object::{Call, Change, Kept, ResourceType};
 use crate::row::{Object, texts};
+
+/// The field with the id of the object that the links belong to. A row maps the property that names
+/// this object to the field, so that another name for the same object is no change.
+pub(crate) const TARGET: &str = "anneal:target";
 
 /// How things of one kind are joined. Each is a text that tells it from all others.
 #[async_trait]
@@ -73,7 +79,7 @@ fn shown(id: &str, joined: &BTreeSet<String>) -> Value {
         .iter()
         .map(|one| (one.clone(), true.into()))
         .collect();
-    json!({ "id": id, "joined": joined })
+    json!({ "id": id, "joined": joined, TARGET: target(id) })
 }
 
 /// Joins what is wanted and not there, and takes away what was joined before and is not wanted any more.
@@ -102,6 +108,13 @@ impl<J: Joins> ResourceType for Joined<J> {
 
     fn complete_schema(&self, schema: &mut TypeSchema) {
         self.0.complete_schema(schema);
+        // Deleting a predecessor later would remove the links that it shares with its successor.
+        schema.may_share_name = true;
+        for property in &mut schema.properties {
+            if property.name != self.0.property() {
+                property.update = OnChange::Replace;
+            }
+        }
     }
 
     fn check(&self, properties: &Values, unknown: &[PropertyPath]) -> Vec<Diagnostic> {
@@ -180,6 +193,10 @@ impl<J: Joins> ResourceType for Joined<J> {
 
     fn seen(&self, object: &Value, property: &str) -> Option<Value> {
         (property == self.0.property()).then(|| object["joined"].clone())
+    }
+
+    fn is_import_alias(&self, given: &str, id: &str) -> bool {
+        self.0.has_random_heat_id() || names_only(given, target(id))
     }
 
     async fn import_id(

@@ -13,6 +13,7 @@ mod filter;
 mod find;
 mod flow;
 mod glance;
+mod id_scope;
 mod joined;
 mod keystone;
 mod listing;

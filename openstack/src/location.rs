@@ -79,6 +79,11 @@ impl Location {
         })
     }
 
+    /// One URL of the object's service. The choice is part of stored id scopes and must not change.
+    pub(crate) fn endpoint(&self) -> Option<&str> {
+        self.endpoints.first().map(String::as_str)
+    }
+
     /// Adds the location to the private data of a result.
     pub(crate) fn store(&self, made: &mut Made) {
         if let Ok(mut data) = serde_json::from_slice::<Values>(&made.private) {

@@ -15,6 +15,7 @@ mod resize;
 mod selector;
 mod server;
 mod server_group;
+mod termination;
 mod user_data;
 
 use crate::cloud::Service;

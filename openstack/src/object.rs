@@ -231,6 +231,11 @@ pub(crate) trait ResourceType: Send + Sync {
         Ok(Some(given.to_owned()))
     }
 
+    /// Whether [`import_id`](Self::import_id) accepts `given` for the object with this physical id.
+    fn is_import_alias(&self, _given: &str, _id: &str) -> bool {
+        false
+    }
+
     /// Compares one property, declared or not, with an object that is about to be imported.
     async fn compare(
         &self,

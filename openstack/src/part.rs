@@ -68,6 +68,10 @@ impl ResourceType for &'static Part {
         mark::own(self, call, properties, &parts).await
     }
 
+    fn is_import_alias(&self, given: &str, id: &str) -> bool {
+        id.split_once(':').is_some_and(|(_, part)| part == given)
+    }
+
     async fn import_id(
         &self,
         call: &Call<'_>,

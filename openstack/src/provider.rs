@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use anneal_provider::{
     Applied, ApplyRequest, BootTime, CallContext, Capabilities, Checked, Diagnostic, Failure,
-    HandoverRequest, HandoverStep, ImportRequest, LookUpRequest, Made, Observed, OnChange, Plan,
-    PlanRequest, PlannedAction, Prior, PropertyPath, Provider, ReadRequest, SUSPENDED, TypeSchema,
-    Values,
+    HandoverRequest, HandoverStep, IdScope, IdScopeRequest, ImportRequest, LookUpRequest, Made,
+    Observed, OnChange, Plan, PlanRequest, PlannedAction, Prior, PropertyPath, Provider,
+    ReadRequest, SUSPENDED, TypeSchema, Values,
 };
 use async_trait::async_trait;
 use serde_json::Value;
@@ -291,10 +291,18 @@ impl Provider for OpenStackProvider {
         flow.find_leftover(&properties.unwrap_or_default()).await
     }
 
-    fn duplicate_risk(&self, type_name: &str, _properties: &Values) -> Option<String> {
-        let (kind, _) = self.kind(type_name).ok()?;
-        let is_tagged = kind.object().mark.field().is_some();
-        (!is_tagged).then(|| format!("objects of {type_name} carry no ownership tag"))
+    fn duplicate_risk(&self, _type_name: &str, _properties: &Values) -> Option<String> {
+        // Every type is found by its tag, its name or its ends, and an ambiguous match is an error.
+        None
+    }
+
+    fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
+        crate::id_scope::of(request)
+    }
+
+    fn is_import_alias(&self, type_name: &str, given: &str, physical_id: &str) -> bool {
+        self.kind(type_name)
+            .is_ok_and(|(kind, _)| kind.is_import_alias(given, physical_id))
     }
 
     async fn import(&self, ctx: &CallContext, request: ImportRequest<'_>) -> Result<Made, Failure> {
@@ -314,6 +322,10 @@ impl Provider for OpenStackProvider {
     ) -> Result<(), Failure> {
         let operation = self.begin(ctx, request.type_name, request.predecessor);
         let operation = operation.await?;
+        // The configuration is the successor's, and names resolve differently in another location.
+        if operation.declared_move().await?.is_some() {
+            return Ok(());
+        }
         let flow = operation.flow();
         let complete = |given: &Values| self.types.complete(request.type_name, &awake(given));
         let properties = request.predecessor.properties.map(complete);

@@ -138,6 +138,10 @@ impl ResourceType for Quota {
         Ok(is_so.then_some(project))
     }
 
+    fn is_import_alias(&self, given: &str, id: &str) -> bool {
+        names_only(given, id)
+    }
+
     async fn import_id(
         &self,
         call: &Call<'_>,

@@ -75,15 +75,13 @@ impl Handover<'_> {
                 }
                 Ok(())
             }
-            Ask::Apply(ApplyRequest::Delete { prior, .. }) if self.is_deleted_first() => {
-                self.send(self.ctx, prior, HandoverStep::Preserve).await
-            }
             Ask::Apply(ApplyRequest::Delete {
-                prior,
-                half_made: false,
-                ..
-            }) => {
-                self.release_to_predecessor(prior).await;
+                prior, half_made, ..
+            }) if self.order.facts.desired.is_some() => {
+                self.send(self.ctx, prior, HandoverStep::Preserve).await?;
+                if !half_made && !self.is_deleted_first() {
+                    self.release_to_predecessor(prior).await;
+                }
                 Ok(())
             }
             _ => Ok(()),
@@ -134,14 +132,13 @@ impl Handover<'_> {
             let role = state.instance(facts.assignment.instance)?.row.role;
             Some(role)
         };
-        facts.desired.is_some()
-            && matches!(
-                self.shared.replica.read(role),
-                Some(Role::Deposed {
-                    before_successor: true,
-                    ..
-                })
-            )
+        matches!(
+            self.shared.replica.read(role),
+            Some(Role::Deposed {
+                before_successor: true,
+                ..
+            })
+        )
     }
 
     async fn send_about(

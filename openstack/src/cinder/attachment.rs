@@ -9,7 +9,7 @@ use super::{VOLUMES, version_for};
 use crate::cloud::Service;
 use crate::exchange::{Answer, Ask};
 use crate::find::Named;
-use crate::flow::{Leftovers, link_id};
+use crate::flow::{Leftovers, link_id, names_only};
 use crate::mark::Mark;
 use crate::object::{Call, Kept, ResourceType};
 use crate::row::{Object, ids};
@@ -124,6 +124,10 @@ impl ResourceType for VolumeAttachment {
 
     fn seen(&self, _object: &Value, _property: &str) -> Option<Value> {
         None
+    }
+
+    fn is_import_alias(&self, given: &str, id: &str) -> bool {
+        names_only(given, id)
     }
 
     async fn import_id(

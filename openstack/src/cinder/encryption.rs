@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::cloud::Service;
 use crate::exchange::Ask;
 use crate::find::Named;
-use crate::flow::{Leftovers, link_id};
+use crate::flow::{Leftovers, link_id, names_only};
 use crate::listing::Collection;
 use crate::mark::{Mark, known};
 use crate::object::{Call, Change, Kept, ResourceType};
@@ -93,6 +93,10 @@ impl ResourceType for EncryptedVolumeType {
     ) -> Result<Option<String>, Failure> {
         let kind = kind(call, known(properties)?).await?;
         Ok(self.look(call, &kind).await?.map(|_| kind))
+    }
+
+    fn is_import_alias(&self, given: &str, id: &str) -> bool {
+        names_only(given, id)
     }
 
     async fn import_id(

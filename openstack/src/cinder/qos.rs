@@ -10,7 +10,7 @@ use crate::cloud::Service;
 use crate::exchange::{Ask, in_query};
 use crate::find::Named;
 use crate::flow::compare::{Compared, by_fields, mismatch};
-use crate::joined::Joins;
+use crate::joined::{Joins, TARGET};
 use crate::listing::Collection;
 use crate::mark::{KEY, Mark};
 use crate::object::{Call, Change, Kept, ResourceType};
@@ -30,7 +30,10 @@ const fn row(type_name: &'static str) -> Object {
 }
 
 const SPECS: Object = row("OS::Cinder::QoSSpecs");
-const ASSOCIATION: Object = row("OS::Cinder::QoSAssociation");
+const ASSOCIATION: Object = Object {
+    fields: &[Field::id_of("qos_specs", TARGET, Named::QosSpecs)],
+    ..row("OS::Cinder::QoSAssociation")
+};
 
 /// QoS specs. Drivers read their keys, so the mark is one of those only until the specs are known.
 pub(super) struct QosSpecs;

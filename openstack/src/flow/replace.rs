@@ -1,6 +1,8 @@
 //! Decides whether a changed property justifies a replacement, and forwards handover requests.
 
-use anneal_provider::{Failure, HandoverStep, Prior, Values};
+use std::time::Duration;
+
+use anneal_provider::{Failure, FailureClass, HandoverStep, Prior, Values};
 use serde_json::Value;
 
 use super::Flow;
@@ -17,6 +19,15 @@ const UNCHANGEABLE: [(&str, &str); 4] = [
     ("OS::Keystone::Project", "domain"),
     ("OS::Keystone::User", "domain"),
     ("OS::Neutron::Trunk", "port"),
+];
+
+/// Pauses between attempts to restore a predecessor. Together they outlast a restart of an API
+/// worker, and the time that Nova needs to unbind the ports of a deleted server.
+const RESTORE_PAUSES: [Duration; 4] = [
+    Duration::from_secs(1),
+    Duration::from_secs(2),
+    Duration::from_secs(4),
+    Duration::from_secs(8),
 ];
 
 /// An object that is being replaced.
@@ -93,7 +104,6 @@ impl Flow<'_> {
         prior: Prior<'_>,
         step: HandoverStep<'_>,
     ) -> Result<(), Failure> {
-        // An object in another project or region is not found, and holds nothing that is needed here.
         let (Some(id), Some(mut kept)) = (prior.physical_id, Kept::of(prior.private)) else {
             return Ok(());
         };
@@ -105,6 +115,17 @@ impl Flow<'_> {
             properties: prior.properties.unwrap_or(&unknown),
             attributes: prior.attributes,
         };
+        // The engine repeats every other step, but only logs the failure of a restore.
+        if matches!(step, HandoverStep::Restore) {
+            for pause in RESTORE_PAUSES {
+                match self.kind.hand_over(&self.call, &predecessor, step).await {
+                    Err(failure) if failure.class == FailureClass::Transient => {
+                        tokio::time::sleep(pause).await;
+                    }
+                    result => return result,
+                }
+            }
+        }
         self.kind.hand_over(&self.call, &predecessor, step).await
     }
 }

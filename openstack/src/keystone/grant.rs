@@ -10,9 +10,9 @@ use super::row;
 use crate::cloud::Service;
 use crate::exchange::{Ask, in_query};
 use crate::find::Named;
-use crate::joined::{Joined, Joins};
+use crate::joined::{Joined, Joins, TARGET};
 use crate::object::{Call, ResourceType};
-use crate::row::{Object, ids};
+use crate::row::{Field, Object, ids};
 
 /// The types of this file.
 pub(super) fn kinds() -> Vec<Box<dyn ResourceType>> {
@@ -31,13 +31,23 @@ pub(super) struct Holder {
 }
 
 pub(super) const OF_USER: Holder = Holder {
-    object: row("OS::Keystone::UserRoleAssignment", "users", "user", &[]),
+    object: row(
+        "OS::Keystone::UserRoleAssignment",
+        "users",
+        "user",
+        &[Field::id_of("user", TARGET, Named::User)],
+    ),
     word: "user",
     named: Named::User,
 };
 
 pub(super) const OF_GROUP: Holder = Holder {
-    object: row("OS::Keystone::GroupRoleAssignment", "groups", "group", &[]),
+    object: row(
+        "OS::Keystone::GroupRoleAssignment",
+        "groups",
+        "group",
+        &[Field::id_of("group", TARGET, Named::Group)],
+    ),
     word: "group",
     named: Named::Group,
 };

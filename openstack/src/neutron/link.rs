@@ -16,7 +16,7 @@ use crate::cloud::Service;
 use crate::exchange::{Ask, in_query};
 use crate::find::Named;
 use crate::flow::compare::{Compared, by_fields};
-use crate::flow::{Leftovers, link_id};
+use crate::flow::{Leftovers, link_id, names_only};
 use crate::listing::Collection;
 use crate::mark::Mark;
 use crate::object::{Call, Change, Kept, ResourceType};
@@ -202,6 +202,10 @@ impl ResourceType for RouterInterface {
         None
     }
 
+    fn is_import_alias(&self, given: &str, id: &str) -> bool {
+        names_only(given, id)
+    }
+
     async fn import_id(
         &self,
         call: &Call<'_>,
@@ -311,6 +315,10 @@ impl ResourceType for RouterGateway {
 
     fn seen(&self, _object: &Value, _property: &str) -> Option<Value> {
         None
+    }
+
+    fn is_import_alias(&self, given: &str, id: &str) -> bool {
+        names_only(given, id)
     }
 
     async fn import_id(
@@ -521,6 +529,10 @@ impl ResourceType for FloatingIpAssociation {
 
     fn seen(&self, object: &Value, property: &str) -> Option<Value> {
         (property == self.0.end).then(|| object["port_id"].clone())
+    }
+
+    fn is_import_alias(&self, given: &str, id: &str) -> bool {
+        names_only(given, id)
     }
 
     async fn import_id(

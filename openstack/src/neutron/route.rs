@@ -11,11 +11,11 @@ use crate::cloud::Service;
 use crate::exchange::Ask;
 use crate::find::Named;
 use crate::flow::Leftovers;
-use crate::joined::{Joined, Joins};
+use crate::joined::{Joined, Joins, TARGET};
 use crate::listing::Collection;
 use crate::mark::{Mark, known};
 use crate::object::{Call, Kept, ResourceType};
-use crate::row::{Object, ids};
+use crate::row::{Field, Object, ids};
 
 const ROUTERS: Collection = Collection::network("routers", "router", "routers");
 
@@ -24,19 +24,25 @@ pub(super) fn kinds() -> Vec<Box<dyn ResourceType>> {
     vec![Box::new(ExtraRoute), Box::new(Joined(ExtraRouteSet))]
 }
 
-const fn row(type_name: &'static str) -> Object {
+const fn row(type_name: &'static str, fields: &'static [Field]) -> Object {
     Object {
         type_name,
         collection: ROUTERS,
         mark: Mark::None,
         status: None,
-        fields: &[],
+        fields,
         attributes: &[],
     }
 }
 
-const ROUTE: Object = row("OS::Neutron::ExtraRoute");
-const ROUTES: Object = row("OS::Neutron::ExtraRouteSet");
+const ROUTE: Object = row(
+    "OS::Neutron::ExtraRoute",
+    &[Field::id_of("router_id", "router_id", Named::Router)],
+);
+const ROUTES: Object = row(
+    "OS::Neutron::ExtraRouteSet",
+    &[Field::id_of("router", TARGET, Named::Router)],
+);
 
 /// A route in words: where to, and by way of what.
 fn told(route: &Value) -> String {
@@ -123,6 +129,10 @@ impl ResourceType for ExtraRoute {
         let router = router(call, properties, "router_id").await?;
         let id = format!("{router}:{}", told(&Value::Object(properties.clone())));
         Ok(self.look(call, &id).await?.map(|_| id))
+    }
+
+    fn is_import_alias(&self, given: &str, id: &str) -> bool {
+        id.replace(" via ", ":") == given
     }
 
     async fn import_id(

@@ -1,8 +1,8 @@
 //! The disks that a server starts with.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use anneal_provider::value::{as_boolean, as_text};
+use anneal_provider::value::as_text;
 use anneal_provider::{Failure, Values};
 use serde_json::{Value, json};
 
@@ -121,21 +121,23 @@ async fn source(call: &Call<'_>, disk: &Values, boot_index: i64) -> Result<Value
     ))
 }
 
-/// The existing volumes that the properties attach, by id, each with its `delete_on_termination`.
+/// The entries of both kinds of block device mapping.
+pub(super) fn disks(properties: &Values) -> impl Iterator<Item = &Value> {
+    let mappings = ["block_device_mapping", "block_device_mapping_v2"].into_iter();
+    mappings
+        .filter_map(|name| properties.get(name)?.as_array())
+        .flatten()
+}
+
+/// The ids of the existing volumes that the properties attach.
 pub(super) async fn declared_volumes(
     call: &Call<'_>,
     properties: &Values,
-) -> Result<BTreeMap<String, bool>, Failure> {
-    let mut volumes = BTreeMap::new();
-    for name in ["block_device_mapping", "block_device_mapping_v2"] {
-        let disks = properties.get(name).and_then(Value::as_array);
-        for disk in disks.map_or(&[][..], Vec::as_slice) {
-            let volume = ids(call, Named::Volume, &disk["volume_id"]).await?;
-            if let Some(volume) = volume.as_str().filter(|volume| !volume.is_empty()) {
-                let is_deleted = as_boolean(&disk["delete_on_termination"]).unwrap_or_default();
-                volumes.insert(volume.to_owned(), is_deleted);
-            }
-        }
+) -> Result<BTreeSet<String>, Failure> {
+    let mut volumes = BTreeSet::new();
+    for disk in disks(properties).collect::<Vec<_>>() {
+        let volume = ids(call, Named::Volume, &disk["volume_id"]).await?;
+        volumes.extend(as_text(&volume).filter(|volume| !volume.is_empty()));
     }
     Ok(volumes)
 }

@@ -2,23 +2,19 @@
 //! after its successor is active.
 
 use anneal_provider::{Failure, HandoverStep, Values};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::block_device::{attached_volumes, declared_volumes};
-use super::interfaces::{self, detach, interfaces, join_addresses};
+use super::interfaces::{attach_all, detach, interfaces, join_if_unused};
 use super::ports::implicit_ports;
 use super::selector::{Matching, selectors};
 use super::server::Server;
+use super::termination;
 use crate::cinder::version_for;
-use crate::cloud::Service;
-use crate::exchange::Ask;
 use crate::flow::Predecessor;
 use crate::flow::compare::if_resolved;
 use crate::mark::Mark;
 use crate::object::{Call, ResourceType};
-
-/// `delete_on_termination` of an attached volume can be changed since this microversion.
-const MUTABLE_ATTACHMENTS: &str = "2.85";
 
 /// Carries out one step on the old server.
 pub(super) async fn step(
@@ -31,8 +27,10 @@ pub(super) async fn step(
     };
     match step {
         HandoverStep::Release { successor } => release(call, old, &server, successor).await,
-        HandoverStep::Restore => restore(call, old, &server).await,
-        HandoverStep::Preserve => preserve(call, old).await,
+        HandoverStep::Restore => restore(call, old).await,
+        HandoverStep::Preserve => {
+            termination::preserve(call, old.id, &termination::declared(old.properties)).await
+        }
         _ => Ok(()),
     }
 }
@@ -75,10 +73,10 @@ async fn refuse_attached_volumes(
         Some(attached) => attached,
         None => {
             let declared = if_resolved(declared_volumes(call, old.properties).await)?;
-            declared.unwrap_or_default().into_keys().collect()
+            declared.unwrap_or_default()
         }
     };
-    for volume in declared_volumes(call, successor).await?.into_keys() {
+    for volume in declared_volumes(call, successor).await? {
         let is_multiattach = version_for(call, &volume).await?.is_some();
         if attached.contains(&volume) && !is_multiattach {
             return Err(Failure::refused(format!(
@@ -92,26 +90,28 @@ async fn refuse_attached_volumes(
     Ok(())
 }
 
-async fn restore(call: &Call<'_>, old: &Predecessor<'_>, server: &Value) -> Result<(), Failure> {
+/// Attaches the ports and addresses that [`release`] may have taken. Detaches nothing: the names in
+/// the old properties may refer to other objects by now.
+async fn restore(call: &Call<'_>, old: &Predecessor<'_>) -> Result<(), Failure> {
     let selectors = selectors(call, old.properties).await?;
-    let mut matching = Matching::new(&selectors, interfaces(call, old.id).await?);
-    matching.assign(|_, _| true);
-    if matching.open().next().is_some() {
-        interfaces::change(call, server, old.properties, old.kept).await?;
+    let matched = async || {
+        let mut matching = Matching::new(&selectors, interfaces(call, old.id).await?);
+        matching.assign(|_, _| true);
+        Ok::<_, Failure>(matching)
+    };
+    let mut matching = matched().await?;
+    let released = matching.open().filter(|selector| selector.is_exclusive());
+    let released: Vec<Value> = released.map(|it| it.entry.clone().into()).collect();
+    if !released.is_empty() {
+        let mut properties = old.properties.clone();
+        properties.insert("networks".to_owned(), released.into());
+        attach_all(call, old.id, &properties).await?;
+        matching = matched().await?;
     }
-    join_addresses(call, server, old.properties, None).await?;
-    Ok(())
-}
-
-/// Keeps Nova from deleting the volumes that the template names, since the successor needs them.
-async fn preserve(call: &Call<'_>, old: &Predecessor<'_>) -> Result<(), Failure> {
-    for (volume, is_deleted) in declared_volumes(call, old.properties).await? {
-        if is_deleted {
-            let attachment = json!({ "volumeId": volume, "delete_on_termination": false });
-            let body = json!({ "volumeAttachment": attachment });
-            let path = format!("servers/{}/os-volume_attachments/{volume}", old.id);
-            let request = Ask::put(Service::Compute, path, &body).at(MUTABLE_ATTACHMENTS);
-            call.cloud.ask(call.ctx, request).await?.found()?;
+    for (selector, interface) in selectors.iter().zip(&matching.assigned) {
+        let address = selector.entry.get("floating_ip").and_then(Value::as_str);
+        if let (Some(address), Some(interface)) = (address, interface) {
+            join_if_unused(call, address, &interface["port_id"]).await?;
         }
     }
     Ok(())

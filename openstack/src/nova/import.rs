@@ -67,7 +67,7 @@ pub(super) async fn compare(
         }
         "block_device_mapping" | "block_device_mapping_v2" => {
             let only = Values::from_iter([(name.to_owned(), declared.clone())]);
-            let wanted = declared_volumes(call, &only).await?.into_keys().collect();
+            let wanted = declared_volumes(call, &only).await?;
             let attached = super::block_device::attached_volumes(server);
             attached.and_then(|attached| missing(&wanted, &attached))
         }

@@ -8,9 +8,11 @@ use serde_json::{Value, json};
 
 use super::networks::{NETWORKS, PORTS, declared, floating_ips, put};
 use super::ports::{self, implicit_ports};
+use super::selector::{Matching, selectors};
 use crate::cloud::Service;
 use crate::exchange::Ask;
-use crate::find::Named;
+use crate::find::{Named, is_uuid};
+use crate::flow::compare::if_resolved;
 use crate::listing::Collection;
 use crate::mark;
 use crate::object::{Call, Kept};
@@ -77,15 +79,75 @@ struct Own<'a> {
     marked: Vec<Value>,
     /// The hardware addresses of the interfaces that were declared, if that was kept.
     kept: Option<&'a Vec<Value>>,
+    /// Port ids of the declared interfaces that have no IP address. A server does not report these
+    /// interfaces, so they are missing from `kept`.
+    addressless: Vec<Value>,
 }
 
-impl Own<'_> {
+impl<'a> Own<'a> {
+    async fn read(call: &Call<'_>, before: &'a Kept, attached: &[Value]) -> Result<Self, Failure> {
+        let mut own = Self {
+            marked: implicit_ports(call, before).await?,
+            kept: before.own["interfaces"].as_array(),
+            addressless: Vec::new(),
+        };
+        let mut addressless = attached.to_vec();
+        addressless.retain(is_addressless);
+        if let Some(previous) = before.previous.as_ref().filter(|_| !addressless.is_empty()) {
+            let selectors = if_resolved(selectors(call, previous).await)?.unwrap_or_default();
+            let mut matching = Matching::new(&selectors, attached.to_vec());
+            matching.assign(|_, it| own.has(it));
+            matching.assign(|_, it| is_addressless(it));
+            addressless.retain(|it| !matching.unassigned.contains(it));
+        }
+        own.addressless = addressless.iter().map(|it| it["port_id"].clone()).collect();
+        Ok(own)
+    }
+
     fn has(&self, interface: &Value) -> bool {
         let is_it = |port: &Value| port["id"] == interface["port_id"];
-        // What has no address shows nowhere in a server, so it was never kept.
-        let is_hidden = interface["fixed_ips"].as_array().is_none_or(Vec::is_empty);
         let is_kept = |kept: &Vec<Value>| kept.contains(&interface["mac_addr"]);
-        is_hidden || self.marked.iter().any(is_it) || self.kept.is_none_or(is_kept)
+        self.addressless.contains(&interface["port_id"])
+            || self.marked.iter().any(is_it)
+            || self.kept.is_none_or(is_kept)
+    }
+}
+
+fn is_addressless(interface: &Value) -> bool {
+    interface["fixed_ips"].as_array().is_none_or(Vec::is_empty)
+}
+
+/// Fails if a declared interface would be detached although no entry was removed or changed. A name
+/// in the template then refers to another network or port than when the interface was attached.
+fn refuse_reused_name(
+    before: &Kept,
+    properties: &Values,
+    wanted: &[Value],
+    gone: &[Value],
+) -> Result<(), Failure> {
+    let previous = before.previous.as_ref().map(declared).unwrap_or_default();
+    let entries = declared(properties);
+    let count = |all: &[Values], entry: &Values| all.iter().filter(|it| *it == entry).count();
+    let remains = |entry: &Values| count(&entries, entry) >= count(&previous, entry);
+    let has_name = |entry: &Values| {
+        let references = ["network", "port"].map(|key| entry.get(key)?.as_str());
+        references.into_iter().flatten().any(|it| !is_uuid(it))
+    };
+    if !previous.iter().all(remains) || !previous.iter().any(has_name) {
+        return Ok(());
+    }
+    let recorded = before.own["interfaces"].as_array();
+    let is_displaced = |interface: &&Value| {
+        recorded.is_some_and(|macs| macs.contains(&interface["mac_addr"]))
+            && !wanted.iter().any(|it| it["uuid"] == interface["net_id"])
+    };
+    match gone.iter().find(is_displaced) {
+        None => Ok(()),
+        Some(interface) => Err(Failure::refused(format!(
+            "a name in `networks` no longer refers to the server's port {} or its network {}. The \
+             interface was left attached. Refer to the network or port that you want by id",
+            interface["port_id"], interface["net_id"]
+        ))),
     }
 }
 
@@ -102,10 +164,7 @@ pub(super) async fn change(
     let mut body = Values::new();
     put(call, properties, &mut body, None).await?;
     let mut there = interfaces(call, server).await?;
-    let own = Own {
-        marked: implicit_ports(call, before).await?,
-        kept: before.own["interfaces"].as_array(),
-    };
+    let own = Own::read(call, before, &there).await?;
     let wanted = match body.remove("networks") {
         Some(Value::Array(networks)) => networks,
         Some(word) if word == "none" => Vec::new(),
@@ -121,6 +180,7 @@ pub(super) async fn change(
     there.sort_by_key(|interface| !own.has(interface));
     let (found, mut gone) = matched(&wanted, there);
     gone.retain(|interface| own.has(interface));
+    refuse_reused_name(before, properties, &wanted, &gone)?;
     detach(call, server, &gone, &own.marked).await?;
     let mut addresses = Vec::with_capacity(wanted.len());
     for (network, interface) in wanted.iter().zip(found) {
@@ -175,6 +235,24 @@ pub(super) async fn detach(
         if ports.contains(port) {
             let ask = Ask::delete(Service::Network, PORTS.of(port));
             call.cloud.ask(call.ctx, ask).await?.found()?;
+        }
+    }
+    Ok(())
+}
+
+/// Attaches a new interface for every entry of `networks`.
+pub(super) async fn attach_all(
+    call: &Call<'_>,
+    server: &str,
+    properties: &Values,
+) -> Result<(), Failure> {
+    let mut body = Values::new();
+    put(call, properties, &mut body, None).await?;
+    let networks = body.get("networks").and_then(Value::as_array);
+    for network in networks.map_or(&[][..], Vec::as_slice) {
+        let interface = attach(call, server, network).await?;
+        if network["port"].is_null() {
+            complete(call, &interface, properties).await?;
         }
     }
     Ok(())
@@ -278,6 +356,24 @@ async fn join(call: &Call<'_>, address: &str, port: &Value) -> Result<(), Failur
     let body = json!({ "floatingip": { "port_id": port } });
     let ask = Ask::put(Service::Network, ADDRESSES.of(address), &body);
     call.done(ask).await.map(drop)
+}
+
+/// Associates a floating IP with `port`, unless the address is gone or leads to a device.
+pub(super) async fn join_if_unused(
+    call: &Call<'_>,
+    address: &str,
+    port: &Value,
+) -> Result<(), Failure> {
+    let Some(found) = call.cloud.look(&ADDRESSES, address).await? else {
+        return Ok(());
+    };
+    if let Some(holder) = found["port_id"].as_str()
+        && let Some(holder) = call.cloud.look(&PORTS, holder).await?
+        && holder["device_id"] != ""
+    {
+        return Ok(());
+    }
+    join(call, address, port).await
 }
 
 /// Takes a floating IP from the server, unless it is gone or somebody has given it to another one since.

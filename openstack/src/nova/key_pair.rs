@@ -306,6 +306,10 @@ impl ResourceType for KeyPair {
         Ok(told)
     }
 
+    fn is_import_alias(&self, given: &str, id: &str) -> bool {
+        id.split_once(OF).is_some_and(|(_, name)| name == given)
+    }
+
     async fn import_id(
         &self,
         call: &Call<'_>,

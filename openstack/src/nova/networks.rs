@@ -7,6 +7,7 @@ use anneal_provider::{Diagnostic, Failure, PropertyPath, Values, physical_name};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
+use super::SERVERS;
 use crate::cloud::Service;
 use crate::exchange::{Ask, in_query};
 use crate::find::Named;
@@ -262,9 +263,26 @@ pub(super) async fn abandon(call: &Call<'_>, put: Put) {
     }
 }
 
-/// Deletes the ports that were made for this server.
+/// Whether a port of a deleted server now serves another device. Nova may unbind a port only after
+/// its server has disappeared.
+async fn is_reused(call: &Call<'_>, port: &Value) -> Result<bool, Failure> {
+    let Some(device) = port["device_id"].as_str().filter(|it| !it.is_empty()) else {
+        return Ok(false);
+    };
+    let owner = port["device_owner"].as_str().unwrap_or_default();
+    if !owner.is_empty() && !owner.starts_with("compute:") {
+        return Ok(true);
+    }
+    let server = call.cloud.look(&SERVERS, device).await?;
+    Ok(server.is_some_and(|server| !Mark::Metadata.is_on(call.ctx, &server)))
+}
+
+/// Deletes the ports that were created for this server, except those that another device uses.
 pub(super) async fn delete_ports(call: &Call<'_>) -> Result<(), Failure> {
     for port in own_ports(call).await? {
+        if is_reused(call, &port).await? {
+            continue;
+        }
         let ask = Ask::delete(Service::Network, PORTS.of(id(&port)?));
         call.cloud.ask(call.ctx, ask).await?.found()?;
     }

@@ -14,13 +14,14 @@ use serde_json::{Value, json};
 
 use super::agent::{self, Agent};
 use super::{
-    SERVERS, addresses, block_device, handover, import, interfaces, networks, resize, user_data,
+    SERVERS, addresses, block_device, handover, import, interfaces, networks, resize, termination,
+    user_data,
 };
 use crate::cloud::Service;
 use crate::exchange::Ask;
 use crate::find::Named;
-use crate::flow::Predecessor;
 use crate::flow::compare::Compared;
+use crate::flow::{OWN, Predecessor};
 use crate::mark::{self, Mark};
 use crate::neutron::comes_after;
 use crate::object::{Call, Change, Kept, ResourceType};
@@ -164,7 +165,19 @@ impl ResourceType for Server {
         let created = created?;
         let server = created["server"]["id"].as_str().unwrap_or_default();
         // The answer to a create tells hardly more than the id.
-        Ok(json!({ "id": server, "status": "BUILD" }))
+        let own = termination::record(properties);
+        Ok(json!({ "id": server, "status": "BUILD", OWN: own }))
+    }
+
+    async fn own(&self, _call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
+        Ok(termination::record(properties))
+    }
+
+    async fn delete(&self, call: &Call<'_>, id: &str, kept: Option<&Kept>) -> Result<(), Failure> {
+        let volumes = kept.map(termination::protected).unwrap_or_default();
+        termination::preserve(call, id, &volumes).await?;
+        let request = Ask::delete(Service::Compute, SERVERS.of(id));
+        call.cloud.ask(call.ctx, request).await?.found().map(drop)
     }
 
     async fn complete(

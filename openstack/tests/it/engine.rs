@@ -5,8 +5,9 @@ use std::sync::Arc;
 use anneal_openstack::OpenStackProvider;
 use anneal_openstack_stand_in::StandIn;
 use anneal_provider::{
-    Applied, ApplyRequest, CallContext, Failure, ImportRequest, Made, Observed, PlanRequest,
-    PlannedAction, Prior, Provider, ReadRequest, Values,
+    Applied, ApplyRequest, CallContext, Failure, HandoverRequest, HandoverStep, IdScope,
+    IdScopeRequest, ImportRequest, Made, Observed, PlanRequest, PlannedAction, Prior, Provider,
+    ReadRequest, Values,
 };
 use serde_json::Value;
 
@@ -159,6 +160,34 @@ impl<'a> Engine<'a> {
         };
         let context = self.context(resource.name);
         self.provider.apply(&context, request).await
+    }
+
+    /// Sends a handover step about the resource.
+    pub(crate) async fn hand_over(
+        &self,
+        resource: &Resource,
+        step: HandoverStep<'_>,
+    ) -> Result<(), Failure> {
+        let request = HandoverRequest {
+            type_name: resource.type_name,
+            predecessor: Prior {
+                properties: Some(&resource.properties),
+                ..prior(&resource.made)
+            },
+            step,
+        };
+        let context = self.context(resource.name);
+        self.provider.hand_over(&context, request).await
+    }
+
+    /// Where the resource's id is unique.
+    pub(crate) fn id_scope(&self, resource: &Resource) -> IdScope {
+        self.provider.id_scope(IdScopeRequest {
+            type_name: resource.type_name,
+            instance: prior(&resource.made),
+            stack: "stack",
+            resource: resource.name,
+        })
     }
 
     pub(crate) async fn delete(&self, resource: &Resource) -> Result<Applied, Failure> {

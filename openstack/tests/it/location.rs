@@ -1,10 +1,10 @@
 //! Every spelling of an object's place is the same place, and no other place can change the object.
 
-use anneal_provider::{Applied, PlannedAction, Recorded};
+use anneal_provider::{Applied, HandoverStep, IdScope, PlannedAction, Recorded};
 use serde_json::{Value, json};
 
-use crate::engine::{Engine, NET, Resource, VOLUME};
-use crate::support::{Cloud, done};
+use crate::engine::{Engine, KEY_PAIR, NET, Resource, VOLUME};
+use crate::support::{Cloud, done, writes_during};
 
 fn set_region(config: &mut Value, region: impl Into<Value>) {
     config["region_name"] = region.into();
@@ -194,4 +194,52 @@ async fn object_that_only_administrators_see_is_not_absent_for_a_member() {
     member.assert_refuses(&net).await;
     admin.delete(&net).await.expect("a delete");
     assert_eq!(admin.exists(&net).await, Ok(false));
+}
+
+#[tokio::test]
+async fn handover_to_another_location_leaves_the_predecessor_untouched() {
+    let cloud = Cloud::start().await;
+    let Some((engine, _)) = Engine::on(&cloud) else {
+        return;
+    };
+    let port = json!({ "network": "private" });
+    let port = engine.create("port", "OS::Neutron::Port", port).await;
+    let networks = json!([{ "port": port.made.physical_id }]);
+    let vm = json!({ "image": "tiny", "flavor": "m1.nano", "networks": networks });
+    let vm = engine.create("vm", "OS::Nova::Server", vm).await;
+    // An administrator can reach the server from another project.
+    let admin = engine.as_user("admin", "admin");
+    let successor = &vm.properties;
+    let release = async {
+        let released = admin.hand_over(&vm, HandoverStep::Release { successor });
+        assert_eq!(released.await, Ok(()));
+    };
+    assert_eq!(writes_during(&cloud, release).await, [""; 0]);
+}
+
+#[tokio::test]
+async fn key_pairs_of_other_users_and_regions_have_other_id_scopes() {
+    let cloud = Cloud::start().await;
+    let Some((engine, fake)) = Engine::on(&cloud) else {
+        return;
+    };
+    fake.add_colleague("bob");
+    fake.add_region("north");
+    let north = engine.with(|config| set_region(config, "north"));
+    let mut scopes = Vec::new();
+    for engine in [&engine, &engine.as_user("bob", "demo"), &north] {
+        let pair = engine
+            .create("pair", KEY_PAIR, json!({ "name": "key" }))
+            .await;
+        let scope = engine.id_scope(&pair);
+        assert!(!scopes.contains(&scope), "{scope:?}");
+        assert_eq!(engine.id_scope(&engine.import("other", &pair).await), scope);
+        assert_eq!(
+            engine.id_scope(&pair.in_first_release_format()),
+            IdScope::Type
+        );
+        scopes.push(scope);
+    }
+    let net = engine.create("net", NET, json!({})).await;
+    assert_eq!(engine.id_scope(&net), IdScope::Type);
 }

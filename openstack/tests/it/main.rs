@@ -2,6 +2,7 @@
 
 mod absence;
 mod admin;
+mod data_loss;
 mod drift;
 mod engine;
 mod imports;

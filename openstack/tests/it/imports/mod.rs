@@ -53,6 +53,18 @@ async fn every_type_is_found_after_a_lost_cluster_and_imports_with_an_empty_plan
         for id in [heat_id(original), leftover, original.id()] {
             let writes = writes_during(&cloud, resource.import(&id)).await;
             assert_only_tagged(&writes, type_name);
+            let is_alias = |id: &str| {
+                cloud
+                    .provider
+                    .is_import_alias(type_name, id, &resource.id())
+            };
+            assert!(id == resource.id() || is_alias(&id), "{type_name}: {id}");
+            let other = "5d0c1c7f-6a1c-4d53-9a43-0b6b5f0e2a10";
+            assert_eq!(
+                is_alias(other),
+                type_name.ends_with("QoSAssociation"),
+                "{type_name}"
+            );
             assert_eq!(resource.drift().await, NO_DRIFT, "{type_name}");
             if !has_generated_id(type_name) {
                 assert_eq!(resource.id(), original.id(), "{type_name}");

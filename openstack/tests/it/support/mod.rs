@@ -113,6 +113,13 @@ impl Cloud {
         }
     }
 
+    /// Empties the provider's cache of resolved names, which happens after every failed create.
+    pub(crate) async fn forget_names(&self) {
+        let port = json!({ "network": "no-such-network" });
+        let created = self.try_create("none", "OS::Neutron::Port", &port).await;
+        created.expect_err("an unknown network");
+    }
+
     /// Whether there is what a template calls so.
     pub(crate) async fn check(&self, constraint: &str, called: &Value) -> Checked {
         self.provider

@@ -164,6 +164,14 @@ async fn a_boot_volume_is_never_deleted_by_a_replacement() {
     stack.converge(&resources, &[]);
     assert_ne!(stack.id("vm"), old);
     assert_eq!(server_of_root().await, stack.id("vm"));
+
+    // The successor boots from an image, and the volume stays in the template.
+    let vm =
+        json!({ "image": "tiny", "flavor": "m1.nano", "networks": [{ "network": "private" }] });
+    resources["vm"] = resource("Nova::Server", vm);
+    stack.converge(&resources, &[]);
+    assert_eq!(server_of_root().await, Value::Null);
+    assert_eq!(stack.id("root"), root);
     stack.delete(&cloud).await;
 }
 
@@ -224,5 +232,37 @@ async fn a_failure_beside_an_import_does_not_roll_back_the_imported_object() {
         format!("volumes/{volume}"),
     )
     .await;
+    stack.delete(&cloud).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn repeating_an_import_with_heats_id_changes_nothing() {
+    let cloud = OpenStack::for_tests().await.expect("a cloud");
+    let lost = Stack::new(&cloud, "again");
+    let resources = json!({
+        "net": resource("Neutron::Net", json!({})),
+        "subnet": resource("Neutron::Subnet", json!({ "network": reference("net"), "cidr": "10.108.0.0/24" })),
+        "router": resource("Neutron::Router", json!({})),
+        "link": resource("Neutron::RouterInterface", json!({ "router": reference("router"), "subnet": reference("subnet") })),
+    });
+    lost.converge(&resources, &[]);
+    let [net, subnet, router, link] = ["net", "subnet", "router", "link"].map(|it| lost.id(it));
+    drop(lost);
+
+    let stack = Stack::new(&cloud, "again");
+    let flags = [
+        format!("--import=net={net}"),
+        format!("--import=subnet={subnet}"),
+        format!("--import=router={router}"),
+        format!("--import=link={router}:subnet_id={subnet}"),
+    ];
+    let flags = flags.each_ref().map(String::as_str);
+    for _ in 0..2 {
+        stack.converge(&resources, &flags);
+        assert_eq!(stack.id("link"), link);
+    }
+    let other = format!("--import=link={router}:subnet_id={net}");
+    let (succeeded, output) = stack.up(&resources, &[&other]);
+    assert!(!succeeded, "{output}");
     stack.delete(&cloud).await;
 }

@@ -1,0 +1,125 @@
+//! Keeps Nova from deleting an existing volume together with its server.
+//!
+//! Nova acts on the `delete_on_termination` flag of the attachment, which may differ from the
+//! template's, and also deletes the volumes of a server that failed to boot. Volumes that Nova
+//! created for the server are not protected.
+
+use anneal_provider::value::as_boolean;
+use anneal_provider::{Failure, Values};
+use http::StatusCode;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::SERVERS;
+use super::block_device::disks;
+use crate::cloud::Service;
+use crate::exchange::Ask;
+use crate::find::{Named, is_uuid};
+use crate::flow::compare::if_resolved;
+use crate::object::{Call, Kept};
+
+/// A server reports `delete_on_termination` of its volumes since this microversion.
+const REPORTED_FLAGS: &str = "2.3";
+/// `delete_on_termination` of an attached volume can be changed since this microversion.
+const MUTABLE_ATTACHMENTS: &str = "2.85";
+
+/// The key in [`Kept::own`] of the volumes of a server whose creation has not completed.
+const KEY: &str = "volumes";
+
+/// An existing volume that a server's properties attach.
+#[derive(Serialize, Deserialize)]
+pub(super) struct DeclaredVolume {
+    /// The volume's id or name.
+    reference: String,
+    delete_on_termination: bool,
+}
+
+/// The existing volumes in both kinds of block device mapping.
+pub(super) fn declared(properties: &Values) -> Vec<DeclaredVolume> {
+    let volume = |disk: &Value| {
+        let reference = disk["volume_id"].as_str().filter(|it| !it.is_empty())?;
+        Some(DeclaredVolume {
+            reference: reference.to_owned(),
+            delete_on_termination: as_boolean(&disk["delete_on_termination"]).unwrap_or_default(),
+        })
+    };
+    disks(properties).filter_map(volume).collect()
+}
+
+/// [`Kept::own`] of a server that is being created. The engine stores no properties for a tainted
+/// instance.
+pub(super) fn record(properties: &Values) -> Value {
+    json!({ KEY: declared(properties) })
+}
+
+/// The volumes that must survive every deletion of this server: all existing volumes if its creation
+/// failed, and otherwise those without `delete_on_termination` in the template.
+pub(super) fn protected(kept: &Kept) -> Vec<DeclaredVolume> {
+    let mut volumes = kept.previous.as_ref().map(declared).unwrap_or_default();
+    if kept.whole {
+        volumes.retain(|volume| !volume.delete_on_termination);
+    } else if let Ok(recorded) = Vec::<DeclaredVolume>::deserialize(&kept.own[KEY]) {
+        volumes.extend(recorded);
+    }
+    volumes
+}
+
+/// Clears `delete_on_termination` on the attachments of these volumes.
+pub(super) async fn preserve(
+    call: &Call<'_>,
+    server: &str,
+    volumes: &[DeclaredVolume],
+) -> Result<(), Failure> {
+    if volumes.is_empty() {
+        return Ok(());
+    }
+    let request = Ask::get(Service::Compute, SERVERS.of(server)).at(REPORTED_FLAGS);
+    let Some(response) = call.cloud.ask(call.ctx, request).await?.found()? else {
+        return Ok(());
+    };
+    let attached = response["server"]["os-extended-volumes:volumes_attached"].as_array();
+    let mut at_risk = Vec::new();
+    for volume in volumes {
+        let id = if_resolved(call.cloud.id_of(Named::Volume, &volume.reference).await)?;
+        let Some(attached) = attached else {
+            at_risk.extend(id.filter(|_| volume.delete_on_termination));
+            continue;
+        };
+        let is_named = |it: &Value| id.as_ref().is_some_and(|id| it["id"] == *id);
+        // The name may have passed to another volume, so any attachment could be the declared one.
+        let is_unknown = !is_uuid(&volume.reference) && !attached.iter().any(is_named);
+        let is_deleted = |it: &Value| {
+            as_boolean(&it["delete_on_termination"]).unwrap_or(volume.delete_on_termination)
+        };
+        let matching = attached
+            .iter()
+            .filter(|it| (is_unknown || is_named(it)) && is_deleted(it));
+        at_risk.extend(matching.filter_map(|it| Some(it["id"].as_str()?.to_owned())));
+    }
+    at_risk.sort();
+    at_risk.dedup();
+    for volume in at_risk {
+        clear_flag(call, server, &volume).await?;
+    }
+    Ok(())
+}
+
+async fn clear_flag(call: &Call<'_>, server: &str, volume: &str) -> Result<(), Failure> {
+    let attachment = json!({ "volumeId": volume, "delete_on_termination": false });
+    let body = json!({ "volumeAttachment": attachment });
+    let path = format!("servers/{server}/os-volume_attachments/{volume}");
+    let request = Ask::put(Service::Compute, path, &body).at(MUTABLE_ATTACHMENTS);
+    let response = call.cloud.ask(call.ctx, request).await?;
+    if matches!(
+        response.status,
+        StatusCode::NOT_ACCEPTABLE | StatusCode::FORBIDDEN
+    ) {
+        return Err(Failure::refused(format!(
+            "server {server} was not deleted, because Nova would also delete volume {volume} and \
+             refuses to clear `delete_on_termination` ({}). If the volume is no longer needed, \
+             delete the server with `openstack server delete`, then retry",
+            response.message()
+        )));
+    }
+    response.found().map(drop)
+}
