@@ -1,6 +1,7 @@
 //! Which work may travel together. One check, for the dispatcher that proposes and for the entry that
 //! is applied.
 
+use crate::command::DeletionPolicy;
 use crate::id::{InstanceId, ResourceId};
 use crate::outcome::ChunkRefusal;
 use crate::row::Action;
@@ -61,11 +62,19 @@ impl Chunk {
         let of = |id: InstanceId| state.instance(id).row.resource;
         let held = |id: &InstanceId| may_stop(state, of(*id));
         !held(&instance)
+            && !is_retained(state, of(instance))
             && state.instance(instance).row.traits.travels()
             && delete_standing(state, instance, |requirer| {
                 self.deletes.contains(&requirer) && !held(&requirer)
             }) == Standing::Now(Action::Delete)
     }
+}
+
+/// Whether a resource has `deletion_policy: retain`. Its instances are forgotten only once nothing
+/// requires them, so a chunk that deletes their dependents must not include them.
+fn is_retained(state: &State, id: ResourceId) -> bool {
+    let policy = state.resource(id).policy();
+    policy.is_some_and(|policy| policy.deletion == DeletionPolicy::Retain)
 }
 
 /// Whether a resource has hooks: what comes after it, and it itself, may have to wait for somebody on the way.
