@@ -266,3 +266,26 @@ async fn repeating_an_import_with_heats_id_changes_nothing() {
     assert!(!succeeded, "{output}");
     stack.delete(&cloud).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_retained_volume_outlives_the_server_that_uses_it() {
+    let cloud = OpenStack::for_tests().await.expect("a cloud");
+    let stack = Stack::new(&cloud, "retain");
+    let disk = json!({ "volume_id": reference("root") });
+    let vm = json!({ "flavor": "m1.nano", "networks": [{ "network": "private" }], "block_device_mapping_v2": [disk] });
+    let mut resources = json!({
+        "root": resource("Cinder::Volume", json!({ "size": 1, "image": "tiny" })),
+        "vm": resource("Nova::Server", vm),
+    });
+    resources["root"]["deletion_policy"] = json!("retain");
+    stack.converge(&resources, &[]);
+    let path = format!("volumes/{}", stack.id("root"));
+    stack.anneal.ok(&["stack", "delete", &stack.name, WAIT]);
+    let volume = get(&cloud, ServiceType::BlockStorage, path.clone()).await;
+    assert_eq!(volume["volume"]["status"], "available");
+    let service = ServiceType::BlockStorage;
+    let deleted = cloud
+        .ask(Method::DELETE, &service, &path, Value::Null)
+        .await;
+    deleted.expect("the volume is deleted");
+}
