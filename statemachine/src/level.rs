@@ -93,6 +93,8 @@ pub enum Feature {
     ScalingGroupsHaveGaps,
     /// Reports carry the scope of their physical id, and equal ids conflict only within a scope.
     IdsAreScoped,
+    /// An assignment that would delete a retained instance as part of a chunk is refused.
+    ChunksSpareRetained,
 }
 
 impl Feature {
@@ -133,7 +135,8 @@ impl Feature {
             Self::SignalsAreAudited
             | Self::NestedResourcesAreMarked
             | Self::ScalingGroupsHaveGaps
-            | Self::IdsAreScoped => 2,
+            | Self::IdsAreScoped
+            | Self::ChunksSpareRetained => 2,
         }
     }
 }

@@ -7,13 +7,14 @@ use crate::command::{AssignItem, AssignWork};
 use crate::context::ApplyContext;
 use crate::digest::Digest;
 use crate::id::{EngineRef, InstanceId, ResourceId, Token};
+use crate::level::Feature;
 use crate::outcome::{Assigned, ChunkRefusal, Outcome, Refusal, WaitReason};
 use crate::row::Action;
 use crate::rules::look::look_standing;
 use crate::rules::make::make_standing;
 use crate::rules::placement::{instance_host, live_engine, required_host, suits};
 use crate::rules::unmake::delete_standing;
-use crate::view::chunk::may_follow;
+use crate::view::chunk::{is_retained, may_follow};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A chunk as far as this entry has filled it.
@@ -143,7 +144,11 @@ impl ApplyContext<'_> {
         if place.is_some() && !traits.travels() {
             return Err(Refusal::NotInChunk(ChunkRefusal::CannotLook));
         }
-        delete_standing(self.state, id, |requirer| chunk.deletes.contains(&requirer))
+        // Without its requirers in the chunk, a retained instance waits for them and is then forgotten.
+        let is_spared =
+            self.state.has(Feature::ChunksSpareRetained) && is_retained(self.state, owner);
+        let covered = |requirer| !is_spared && chunk.deletes.contains(&requirer);
+        delete_standing(self.state, id, covered)
             .at(self.stamp.state_ms)
             .map_err(Refusal::Waits)?;
         self.check_instance_engine(item, id)?;

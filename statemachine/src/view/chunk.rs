@@ -72,7 +72,7 @@ impl Chunk {
 
 /// Whether a resource has `deletion_policy: retain`. Its instances are forgotten only once nothing
 /// requires them, so a chunk that deletes their dependents must not include them.
-fn is_retained(state: &State, id: ResourceId) -> bool {
+pub(crate) fn is_retained(state: &State, id: ResourceId) -> bool {
     let policy = state.resource(id).policy();
     policy.is_some_and(|policy| policy.deletion == DeletionPolicy::Retain)
 }
