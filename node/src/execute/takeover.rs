@@ -33,10 +33,13 @@ pub(super) async fn check<'o>(
     let checking = AssertUnwindSafe(check_create(shared, order, scopes, ctx)).catch_unwind();
     tokio::select! {
         biased;
-        checked = checking => checked.unwrap_or_else(|_| {
-            let message = "the provider panicked while looking for an existing object";
-            Err(verdict::refused(message.to_owned()))
-        }),
+        checked = checking => match checked {
+            Ok(checked) => checked,
+            Err(_) => {
+                let message = "the provider panicked while looking for an existing object";
+                Err(verdict::refused(message.to_owned()))
+            }
+        },
         message = over(ctx) => Err(verdict::not_now(message.to_owned())),
     }
 }
