@@ -1,4 +1,4 @@
-//! Compiles regular expressions on the [budget](crate::budget), and estimates the cost of searches.
+//! Compiles regular expressions on the [`budget`], and estimates the cost of searches.
 //!
 //! Neither compiling nor searching can be interrupted, so both are charged in advance.
 
