@@ -2,6 +2,7 @@
 
 use anneal_statemachine::command::{ActionResult, Command, CommandKind};
 use anneal_statemachine::id::{InstanceId, StackId};
+use anneal_statemachine::level::Feature;
 use anneal_statemachine::outcome::{Applied, Outcome};
 use anneal_statemachine::row::{Action, InstanceRow, LeaseState, Observed, RowKey};
 
@@ -354,6 +355,16 @@ fn deletion_is_one_way(
 /// same entry is concerned.
 fn started_rightly(before: &Reference, id: InstanceId, new: &InstanceRow) -> Result<(), Broken> {
     let assignment = new.assignment.as_ref().expect("checked");
+    if assignment.action == Action::Delete
+        && before.level >= Feature::ChunksSpareRetained.since()
+        && before.retained(new.resource)
+        && before.instances.get(&id).is_some_and(|old| !old.condemned)
+    {
+        return broken(
+            "a retained object is never deleted",
+            format!("delete of i{id} (r{})", new.resource),
+        );
+    }
     if assignment.chunk.is_some() {
         return Ok(());
     }

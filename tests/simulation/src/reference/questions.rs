@@ -82,6 +82,7 @@ impl Reference<'_> {
         let row = self.instances[&instance];
         let above = self.requirers.get(&instance).cloned().unwrap_or_default();
         self.delete_obstacle(instance) == Some(Obstacle::StillRequired)
+            && !self.retained(row.resource)
             && above.iter().all(|a| chunk.contains(a))
             && !matches!(
                 row.role,
