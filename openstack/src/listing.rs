@@ -170,7 +170,7 @@ pub(crate) fn with_text_id(mut object: Value) -> Value {
     object
 }
 
-/// One response to a listing request, unfiltered.
+/// A response to a listing request, unfiltered.
 #[derive(Default)]
 struct Page {
     objects: Vec<Value>,

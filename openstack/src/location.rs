@@ -79,7 +79,7 @@ impl Location {
         })
     }
 
-    /// One URL of the object's service. The choice is part of stored id scopes and must not change.
+    /// A URL of the object's service. The choice is part of stored id scopes and must not change.
     pub(crate) fn endpoint(&self) -> Option<&str> {
         self.endpoints.first().map(String::as_str)
     }

@@ -72,7 +72,7 @@ impl Rejection {
     }
 }
 
-/// One user with one secret, across all projects and trusts.
+/// A user with a given secret, across all projects and trusts.
 #[derive(Default)]
 struct Account {
     /// Serializes logins until one has succeeded, so that a wrong password is sent only once.

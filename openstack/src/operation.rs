@@ -16,7 +16,7 @@ use crate::nova::KeyPair;
 use crate::object::{Call, ResourceType};
 use crate::ownership;
 
-/// One provider call on one instance.
+/// A provider call on a single instance.
 pub(crate) struct Operation<'a> {
     clouds: &'a Clouds,
     call: Call<'a>,

@@ -18,7 +18,7 @@ const VISITS_MAX: usize = 100_000;
 /// Levels of nested lists that `flatten` is assumed to remove at most.
 const FLATTEN_LEVELS: usize = 3;
 
-/// One step from a value to a part of it.
+/// A step from a value to a part of it.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Step {
     /// An attribute of an object.

@@ -1,4 +1,4 @@
-//! What the next member receives after one was lost with a submission.
+//! Tests which requests the next member receives after a member was lost with a submission.
 
 use anneal_client::{Client, Error, StackName, Submission, v1};
 use prost::Message as _;

@@ -28,7 +28,7 @@ struct Predecessor {
     physical_id: Text,
 }
 
-/// One action, with everything that a handover step needs.
+/// An action, with everything that a handover step needs.
 struct Handover<'a> {
     shared: &'a Shared,
     ctx: &'a CallContext,

@@ -9,7 +9,7 @@ use crate::flow::compare::satisfies;
 use crate::object::Call;
 use crate::row::ids;
 
-/// One entry of `networks`, with names resolved to ids. Null stands for "any".
+/// An entry of `networks`, with names resolved to ids. Null stands for "any".
 pub(super) struct Selector {
     pub(super) entry: Values,
     pub(super) port: Value,

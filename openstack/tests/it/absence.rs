@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::engine::{Engine, NET, Resource, VOLUME};
 use crate::support::Cloud;
 
-/// One resource of each service, with the service's name in the fake.
+/// A resource of each service, with the service's name in the fake.
 async fn resource_per_service(admin: &Engine<'_>) -> Vec<(&'static str, Resource)> {
     let image = json!({
         "location": "http://images.invalid/disk", "disk_format": "raw", "container_format": "bare",

@@ -44,7 +44,7 @@ pub(super) struct SourceScanner {
     pub(super) external_types: Option<ExternalTypes>,
 }
 
-/// One pass that replaces the secrets in documents and adds them to `secrets`.
+/// A pass that replaces the secrets in documents and adds them to `secrets`.
 pub(super) struct Masking<'a> {
     pub(super) scanner: &'a mut SourceScanner,
     pub(super) secrets: &'a mut SecretSet,
