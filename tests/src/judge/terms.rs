@@ -1,4 +1,4 @@
-//! Terms and indexes, as members tell of themselves: one leader a term; terms never go back, nor does what is applied.
+//! Checks the terms, leaders and applied indexes that members report: none may move backwards.
 
 use std::collections::BTreeMap;
 
@@ -23,18 +23,22 @@ pub struct Sample {
     pub applied_index: u64,
 }
 
-/// Terms in which members knew different leaders.
+/// Members that returned to a leader that had already been superseded within the same term.
+///
+/// Anneal uses openraft's default leader ids, which are ordered by term and then by member id. A
+/// term can therefore have several leaders in sequence, but only in ascending order of their ids.
 pub fn two_leaders(samples: &[Sample]) -> Vec<String> {
-    let mut leaders: BTreeMap<u64, u64> = BTreeMap::new();
+    let mut newest: BTreeMap<(u64, u64), u64> = BTreeMap::new();
     let mut guilty = Vec::new();
     for sample in samples.iter().filter(|sample| sample.leader != 0) {
-        let known = *leaders.entry(sample.term).or_insert(sample.leader);
-        if known != sample.leader {
+        let known = newest.entry((sample.member_id, sample.term)).or_default();
+        if sample.leader < *known {
             guilty.push(format!(
-                "in term {} member {} knows {} as leader, and {known} led in it",
+                "in term {} member {} follows leader {} after it followed its successor {known}",
                 sample.term, sample.member_id, sample.leader
             ));
         }
+        *known = sample.leader.max(*known);
     }
     guilty
 }
@@ -80,15 +84,17 @@ mod tests {
     }
 
     #[test]
-    fn two_leaders_in_a_term_are_one_too_many() {
+    fn leaders_of_a_term_succeed_each_other_only_in_ascending_order() {
         let right = [
             sample(0, 1, 3, 1, 0),
             sample(1, 2, 3, 0, 0),
             sample(2, 2, 4, 2, 0),
         ];
         assert_eq!(two_leaders(&right), [""; 0]);
-        let split = [sample(0, 1, 3, 1, 0), sample(1, 2, 3, 2, 0)];
-        assert_eq!(two_leaders(&split).len(), 1);
+        let ascending = [sample(0, 1, 3, 3, 0), sample(1, 1, 3, 5, 0)];
+        assert_eq!(two_leaders(&ascending), [""; 0]);
+        let descending = [sample(0, 1, 3, 5, 0), sample(1, 1, 3, 3, 0)];
+        assert_eq!(two_leaders(&descending).len(), 1);
     }
 
     #[test]
