@@ -313,7 +313,7 @@ pub(crate) fn enter_condition() -> Result<ConditionLevel, String> {
     }
 }
 
-/// One level of a condition that is being evaluated.
+/// A nesting level of a condition that is being evaluated.
 #[must_use]
 pub(crate) struct ConditionLevel;
 

@@ -31,7 +31,7 @@ pub(super) struct Seen {
     pub(super) ours: Option<bool>,
     /// Its fields say that some instance of this cluster has made it.
     pub(super) of_this_cluster: bool,
-    /// Its ownership tag names a cluster from whose state this cluster was restored.
+    /// The object's ownership tag names a cluster from which this cluster was restored.
     pub(super) of_predecessor: bool,
     /// It shows what was declared, and no field of that is another.
     pub(super) as_declared: bool,

@@ -45,7 +45,7 @@ pub enum Expression {
     Computed,
 }
 
-/// One step of a traversal.
+/// A step of a traversal.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Access {
     /// `.name`.

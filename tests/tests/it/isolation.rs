@@ -1,4 +1,4 @@
-//! One submission cannot take the cluster down, or keep other namespaces waiting.
+//! Tests that a submission cannot take the cluster down or keep other namespaces waiting.
 
 use std::{fs, os::unix::fs::symlink, time::Duration};
 

@@ -1,4 +1,4 @@
-//! What a restore does about everything that happened after the backup: revocations, creates and
+//! Tests how a restore handles changes made after the backup: revocations, creates and
 //! key rotations.
 
 use std::fs;

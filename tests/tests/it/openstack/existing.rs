@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::{WAIT, objects_of};
 
-/// One stack in a cluster of its own.
+/// A stack in a cluster of its own.
 struct Stack {
     cluster: Cluster,
     anneal: Anneal,
