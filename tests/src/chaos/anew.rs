@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anneal_client::{Error, More, Read, RequestId, StackName, Submission, v1};
+use anneal_client::{Error, More, Read, RequestId, ResourceName, StackName, Submission, v1};
 use tokio::time::sleep;
 
 use super::{
@@ -95,6 +95,7 @@ impl Run {
         let name = StackName::within(&stack.namespace, &stack.name);
         let all = self.client.list_resources(&name, Read::default(), true);
         let all = all.all().await.map_err(|error| error.to_string())?;
+        self.replace_adopted(&name, &all).await;
         let inventory = self.cloud.inventory().await?;
         // What is unwanted may be on hold too. Of all else the word of a person is refused.
         for held in all
@@ -116,6 +117,24 @@ impl Run {
             }
         }
         Ok(())
+    }
+
+    /// Approves the replacement of adopted objects, as their error message tells the operator to.
+    ///
+    /// An adopted object may need replacing before its first update, because a dependency that it
+    /// references was recreated. The engine never does that without approval.
+    async fn replace_adopted(&self, stack: &StackName, resources: &[v1::Resource]) {
+        for resource in resources {
+            if resource.reason.contains("`anneal resource mark`") {
+                let name = ResourceName::new(stack.clone(), resource.name.clone());
+                let (request, reason) = (RequestId::fresh(), "replacement approved");
+                // A failed request is repeated by the caller's next poll.
+                let marked = self.client.mark_resource(&request, &name, true, reason);
+                if marked.await.is_ok() {
+                    self.say(&format!("resource mark {stack} {}", resource.name));
+                }
+            }
+        }
     }
 
     async fn await_pause(&self) -> Result<(), Failure> {
