@@ -90,7 +90,7 @@ verify: ## format, clippy, types of the pages, architecture lints, docs, code ma
 	@scripts/setup.sh node-typescript
 	@$(CARGO) fmt --all --check
 	$(call first-build,debug)
-	@tsc --project ui
+	@tsc --project interfaces/ui
 	@$(CARGO) clippy $(ALL) --all-targets -- -D warnings
 	@RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(ALL) --no-deps --document-private-items --quiet
 	@$(CARGO) test --locked --all-features -p anneal-tests -p anneal-test-features --test it architecture::

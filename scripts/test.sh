@@ -97,6 +97,11 @@ while read -r package _ path; do
 done <<<"$members"
 mapfile -t crates < <(printf '%s\n' "${!packages[@]}" | sort)
 
+# A crate can be named without its group: `heat` for `interfaces/heat`.
+for crate in "${crates[@]}"; do
+  [ -n "$selected" ] && [ -z "${packages[$selected]:-}" ] && [ "${crate##*/}" = "$selected" ] && selected=$crate
+done
+
 if [ -n "$selected" ]; then
   if [ -z "${packages[$selected]:-}" ]; then
     echo "error: unknown crate '$selected'; choose one of: ${crates[*]}" >&2
@@ -112,7 +117,7 @@ else
     case $crate in
       tests) [ -n "$filter" ] && end_to_end=$entry || chaos=$entry:chaos end_to_end=$entry:rest ;;
       tests/*) end_to_end+=$entry ;;
-      statemachine | template) cpu_bound+=$entry ;;
+      statemachine | languages/*) cpu_bound+=$entry ;;
       *) others+=$entry ;;
     esac
   done

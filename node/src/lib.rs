@@ -10,7 +10,7 @@ pub mod engine;
 pub mod execute;
 pub mod failpoint;
 #[cfg(test)]
-#[path = "../../provider/src/hostile.rs"]
+#[path = "../../providers/provider/src/hostile.rs"]
 mod hostile;
 pub mod lease;
 pub mod machine;

@@ -10,18 +10,18 @@ use std::{
 /// Crate directory → the workspace crates it may depend on (outside of tests and build scripts).
 const ARROWS: [(&str, &[&str]); 17] = [
     ("proto", &[]),
-    ("seal", &[]),
+    ("common/seal", &[]),
     ("statemachine", &[]),
-    ("template", &[]),
-    ("provider", &["anneal-seal"]),
-    ("openstack", &["anneal-provider"]),
-    ("terraform", &["anneal-provider"]),
+    ("languages/template", &[]),
+    ("providers/provider", &["anneal-seal"]),
+    ("providers/openstack", &["anneal-provider"]),
+    ("providers/terraform", &["anneal-provider"]),
     ("client", &["anneal-proto"]),
     (
-        "heat",
+        "interfaces/heat",
         &["anneal-client", "anneal-proto", "anneal-template"],
     ),
-    ("ui", &["anneal-proto"]),
+    ("interfaces/ui", &["anneal-proto"]),
     (
         "node",
         &[
@@ -35,7 +35,7 @@ const ARROWS: [(&str, &[&str]); 17] = [
         ],
     ),
     (
-        "anneal",
+        "interfaces/cli",
         &[
             "anneal-node",
             "anneal-client",
@@ -153,7 +153,7 @@ fn dependencies_follow_the_arrows() {
 #[test]
 fn the_pure_crates_stay_pure() {
     let mut broken = Vec::new();
-    for dir in ["statemachine", "template"] {
+    for dir in ["statemachine", "languages/template"] {
         for path in sources(&root().join(dir).join("src")) {
             let text = fs::read_to_string(&path).expect("a source file");
             let lookup_only = text.contains("lookup only: it has no iteration");

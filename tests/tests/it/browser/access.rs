@@ -100,7 +100,7 @@ async fn the_root_leads_browsers_to_pages_that_take_no_markup() {
 
 #[test]
 fn the_first_page_names_every_module_so_that_all_load_at_once() {
-    let web = concat!(env!("CARGO_MANIFEST_DIR"), "/../ui/web");
+    let web = concat!(env!("CARGO_MANIFEST_DIR"), "/../interfaces/ui/web");
     let index = fs::read_to_string(format!("{web}/index.html")).expect("a page");
     for file in fs::read_dir(web).expect("a directory") {
         let name = file.expect("a file").file_name();

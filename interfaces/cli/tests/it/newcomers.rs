@@ -209,7 +209,7 @@ fn the_example_of_a_site_runs_by_hand() {
     let free = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let port = free.local_addr().expect("an address").port();
     drop(free);
-    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/web.yaml");
+    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/web.yaml");
     let world = format!("root={}", here.join("world").display());
     let on_port = format!("port={port}");
     let _site = Example(here);

@@ -5,9 +5,9 @@ mod answers;
 mod config;
 mod offer;
 
-#[path = "../../../../tests/released/4b966fbe/client.rs"]
+#[path = "../../../../../tests/released/4b966fbe/client.rs"]
 mod client_of_4b966fbe;
-#[path = "../../../../tests/released/ece02ab/client.rs"]
+#[path = "../../../../../tests/released/ece02ab/client.rs"]
 mod client_of_ece02ab;
 
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use crate::program::{anneal, anneal_in};
 
 /// The directory of each release.
 fn releases() -> Vec<PathBuf> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released");
     let entries = std::fs::read_dir(&root).expect("the recordings of releases");
     let paths = entries.map(|entry| entry.expect("a readable directory").path());
     let mut releases: Vec<PathBuf> = paths.filter(|path| path.is_dir()).collect();
