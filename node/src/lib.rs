@@ -1,31 +1,79 @@
 //! A cluster member: consensus, storage, dispatcher, executor and services.
+//!
+//! [`member`] connects the store, the planner, the runtime and the API, each of which is a crate of
+//! its own, and controls their startup and shutdown. It knows nothing of how they do their work. The
+//! other modules re-export those crates, so that a program which embeds a member needs only this one.
 
-pub mod access;
-pub mod backup;
-mod budget;
-mod cluster_id;
-pub mod codec;
-pub mod dispatch;
-pub mod engine;
-pub mod execute;
-pub mod failpoint;
-#[cfg(test)]
-#[path = "../../providers/provider/src/hostile.rs"]
-mod hostile;
-pub mod lease;
-pub mod machine;
 pub mod member;
-pub mod network;
-pub mod observe;
-mod overview;
-mod pace;
-pub mod preview;
-mod programs;
-pub mod replica;
-pub mod seen;
-pub mod service;
-pub mod storage;
-pub mod submit;
-mod worker;
 
+pub use anneal_api::service;
+pub use anneal_failpoint as failpoint;
+pub use anneal_planner::machine;
+pub use anneal_runtime::{dispatch, engine, lease, observe};
+pub use anneal_store::{codec, storage};
 pub use member::{Config, Member};
+
+/// Authentication and authorization of callers.
+pub mod access {
+    pub use anneal_api::access::{calls, visitor};
+    pub use anneal_store::network::certificate;
+}
+
+/// Backup files and their schedule.
+pub mod backup {
+    pub use anneal_store::backup::{Backups, inspect};
+
+    pub use crate::member::{MissingKey, stack_names};
+}
+
+/// The executor, which carries out the assignments of an engine.
+pub mod execute {
+    pub use anneal_runtime::{
+        execute::{Execution, Surroundings, start},
+        lease::outbox,
+    };
+}
+
+/// Connections between members.
+pub mod network {
+    pub use anneal_store::{
+        network::{
+            Addressed, Addressee, Channels, MESSAGE_BYTES, PeerNetwork, Purpose, Tls, TlsError,
+            TlsFiles,
+        },
+        replica::PeerService,
+    };
+}
+
+/// Previews of submissions.
+pub mod preview {
+    pub use anneal_planner::submitter::preview;
+}
+
+/// A member's replica of the state.
+pub mod replica {
+    pub use anneal_store::{
+        StateDigest,
+        network::{ClusterLevel, TooOld},
+        replica::*,
+        types,
+    };
+}
+
+/// Alarms and traces.
+pub mod seen {
+    pub use anneal_telemetry::{alarms, traces};
+}
+
+/// Compilation and submission of templates.
+pub mod submit {
+    pub use anneal_planner::{
+        submit::{
+            Answers, Checkers, Claim, Compiler, Invalid, KNOWN_BYTES, Page, Pool, Prepared,
+            Questions, Received, Receiver, Refused, StackNow, Stored, Text, TooLarge, Unavailable,
+            Validated, author, catalog, check_name, is_by_cluster, namespace, plan_id, request_id,
+            rollback_difference, with_effects,
+        },
+        submitter::{Answer, Asked, Submitter},
+    };
+}

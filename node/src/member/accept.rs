@@ -5,6 +5,8 @@
 
 use std::{io, time::Duration};
 
+use anneal_api::access::line::Line;
+use anneal_store::network::Tls;
 use futures_util::{Stream, StreamExt as _, stream};
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -16,7 +18,6 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::server::{Connected as _, TcpIncoming};
 
 use super::{connection::Connection, connections::Connections, wire::Wire};
-use crate::{access::line::Line, network::Tls};
 
 /// A connection that can't be taken in for want of files or memory can't be either a moment later.
 const AGAIN: Duration = Duration::from_millis(100);

@@ -8,19 +8,20 @@ use anneal_proto::peer::v1::{
     admission_client::AdmissionClient,
     admission_server::{Admission, AdmissionServer},
 };
+use anneal_runtime::host::machine;
 use anneal_statemachine::{StateMachine, command::CommandKind, id::RequestId, outcome::Outcome};
+use anneal_store::{
+    codec,
+    network::{Addressee, Purpose},
+    replica::{LeaderHint, MembershipError, ProposeError, Replica},
+    types::MemberNode,
+};
 use tonic::{Request, Response, Status, transport::Channel};
 
 use super::{
     clones,
-    host::machine,
     identity::FOUNDER,
     meet::{runs_already, runs_at},
-};
-use crate::{
-    codec,
-    network::{Addressee, Purpose},
-    replica::{LeaderHint, MembershipError, ProposeError, Replica, types::MemberNode},
 };
 
 /// Marks a call that was passed on: it is not passed on again.

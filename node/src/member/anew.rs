@@ -18,27 +18,24 @@ use anneal_statemachine::{
     id::RequestId,
     level::NEWEST,
 };
-use openraft::storage::RaftLogStorage;
-
-use super::{
-    Config, Encryption, MemberError, config, credentials::KeptCredentials, identity::FOUNDER,
-    meet::where_it_works, open_files,
-};
-use crate::{
-    access::caller::now_ms,
-    backup::{Reading, open_keys},
+use anneal_store::{
+    backup::Reading,
     cluster_id, codec,
-    network::Channels,
-    replica::{
-        Files, Roster,
-        types::{Entry, EntryPayload, LeadershipId, LogId, MemberNode, Membership, Proposal, Vote},
-    },
-    seen::totals::Totals,
+    network::{Channels, identify::where_it_works},
+    replica::{Files, Roster},
     storage::{
         directory::{self, DataDirectory, DirectoryError},
         files,
         log::LogStore,
     },
+    types::{Entry, EntryPayload, LeadershipId, LogId, MemberNode, Membership, Proposal, Vote},
+};
+use anneal_telemetry::{clock::now_ms, totals::Totals};
+use openraft::storage::RaftLogStorage;
+
+use super::{
+    Config, Encryption, MemberError, config, credentials::KeptCredentials, identity::FOUNDER,
+    key::open_keys, open_files,
 };
 
 /// So many entries at least may have followed the last that is known here; and up to as many more, by chance, so that two clusters

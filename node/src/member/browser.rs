@@ -4,6 +4,11 @@
 
 use std::sync::Arc;
 
+use anneal_api::access::{
+    caller::{AUTHORIZATION, BEARER, Callers},
+    line::Line,
+    sessions::{SESSION_HOLDS, Sessions},
+};
 use axum::{
     Json, Router,
     extract::State,
@@ -18,11 +23,6 @@ use serde::Deserialize;
 use tonic::body::Body;
 
 use super::door::Door;
-use crate::access::{
-    caller::{AUTHORIZATION, BEARER, Callers},
-    line::Line,
-    sessions::{SESSION_HOLDS, Sessions},
-};
 
 const SESSION: &str = "/ui/session";
 /// The header with the key.

@@ -5,15 +5,12 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use anneal_runtime::host::{Host, machine};
 use anneal_statemachine::{id::EngineRef, row::LeaseState};
+use anneal_store::{network::identify::identify, replica::Replica};
 use tokio::sync::broadcast::error::RecvError;
 
-use super::{
-    Context,
-    host::{Host, machine},
-    meet::identify,
-};
-use crate::replica::Replica;
+use super::Context;
 
 /// Who could not be asked is asked again after this.
 const ASK_AGAIN: Duration = Duration::from_secs(30);

@@ -2,18 +2,17 @@
 
 use std::{net::ToSocketAddrs, path::PathBuf, sync::Arc, time::Duration};
 
+use anneal_api::access::visitor::Identities;
+use anneal_runtime::{dispatch::HistoryLimits, lease::table::LeaseSettings};
 use anneal_statemachine::command::Settings;
-use tokio::sync::SetOnce;
-
-use super::{KeySource, MemberError};
-use crate::{
-    access::visitor::Identities,
+use anneal_store::{
     backup::Backups,
-    dispatch::HistoryLimits,
-    lease::table::LeaseSettings,
     network::{Tls, TlsFiles},
     replica::ReplicaConfig,
 };
+use tokio::sync::SetOnce;
+
+use super::{KeySource, MemberError};
 
 /// Actions at a time of one engine, unless it is told otherwise: most wait for something outside.
 const CAPACITY: u32 = 64;

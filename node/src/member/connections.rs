@@ -8,11 +8,10 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+use anneal_api::access::caller::Proof;
 use rustix::process::{Resource, getrlimit};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::server::TcpConnectInfo;
-
-use crate::access::caller::Proof;
 
 /// Open files that are kept for all else: the rows have 512, the log and checkpoints theirs, and so have the commands
 /// that run and the calls that they make.

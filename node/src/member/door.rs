@@ -9,8 +9,19 @@ use std::{
     time::Instant,
 };
 
+use anneal_api::access::{
+    caller::{AUTHORIZATION, BEARER, Caller, Callers, PASSED_ON_FOR, Proof},
+    calls::{Needs, needs},
+    line::Line,
+    page::{self, Way},
+    permit::Permit,
+    token,
+    visitor::{self, Identities, Visitor},
+};
 use anneal_proto::v1::ErrorDetail;
 use anneal_statemachine::access::Role;
+use anneal_store::asked::{self, Asking};
+use anneal_telemetry::{measures::MEASURES, traces::TracedCall};
 use bytes::Bytes;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use prost::Message as _;
@@ -25,18 +36,6 @@ use super::{
     browser::SignedIn,
     connections::{Connections, Crowded, OpenCall},
 };
-use crate::access::{
-    asked::{self, Asking},
-    caller::{AUTHORIZATION, BEARER, Caller, Callers, PASSED_ON_FOR, Proof},
-    calls::{Needs, needs},
-    line::Line,
-    page::{self, Way},
-    permit::Permit,
-    token,
-    visitor::{self, Identities, Visitor},
-};
-
-use crate::seen::{measures::MEASURES, traces::TracedCall};
 
 /// The call whose answer stands for whoever makes it.
 const SIGN_IN: &str = "/anneal.v1.Access/SignIn";
@@ -96,7 +95,8 @@ impl Door {
             request.extensions_mut().insert(Arc::clone(&proof));
         }
         if needs != Needs::Member {
-            let who = Asking::new(&caller, &line, request.headers());
+            let from = line.ends.remote_addr();
+            let who = Asking::new(|| caller.name(), caller.is_member, from, request.headers());
             request.extensions_mut().insert(Arc::new(who));
         }
         if let Some(by) = caller.passed_on() {

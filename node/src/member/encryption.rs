@@ -52,7 +52,7 @@ pub enum KeyError {
     Unfit(SealError),
     /// A backup was encrypted with a key that was not given.
     #[error(transparent)]
-    Backup(crate::backup::MissingKey),
+    Backup(super::key::MissingKey),
     /// The data keys beside the data can't be read or written.
     #[error(transparent)]
     Keys(SealError),

@@ -9,15 +9,15 @@ use anneal_proto::{
     log::v1::{Identity, Standing},
     peer::v1::AdmitRequest,
 };
+use anneal_runtime::host::{Host, machine};
 use anneal_statemachine::level::NEWEST;
+use anneal_store::{
+    network::{Channels, identify::client},
+    storage::log::LogStore,
+};
 use tonic::{Code, Status};
 
-use super::{
-    Config, MemberError,
-    host::{Host, machine},
-    meet::{client, innermost},
-};
-use crate::{network::Channels, storage::log::LogStore};
+use super::{Config, MemberError, meet::innermost};
 
 /// The id of a cluster's first member. No later one gets it: those are larger.
 pub(crate) const FOUNDER: u64 = 1;
@@ -63,7 +63,7 @@ async fn join(
     address: &str,
     channels: &Channels,
 ) -> Result<Identity, MemberError> {
-    let host = Host::of(config);
+    let host = Host::of(config.host_id.as_deref());
     let host = host.found().filter(|_| config.capacity > 0);
     let request = AdmitRequest {
         address: address.to_owned(),

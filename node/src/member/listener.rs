@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use anneal_api::access::caller::{Callers, Open};
+use anneal_store::{network::Tls, replica::PeerService};
 use tokio::{net::TcpListener, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tonic::{service::RoutesBuilder, transport::Server};
@@ -10,10 +12,6 @@ use tonic_health::ServingStatus;
 use super::{
     Config, Context, MemberError, accept::accept, admission::AdmissionService, browser::Browsers,
     connections::Connections, door::Door, health, port::Serving, recheck, web,
-};
-use crate::{
-    access::caller::{Callers, Open},
-    network::{PeerService, Tls},
 };
 
 /// Whoever called and is silent is asked for a sign of life this often: a client that vanished without a word would keep

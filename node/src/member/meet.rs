@@ -11,24 +11,23 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anneal_proto::{
-    log::v1::Identity,
-    peer::v1::{IdentifyRequest, Roster as Told, admission_client::AdmissionClient},
+use anneal_proto::{log::v1::Identity, peer::v1::Roster as Told};
+use anneal_store::{
+    cluster_id::went_on,
+    network::{
+        Channels,
+        identify::{Met, client, identify, where_it_works},
+    },
+    replica::Roster,
+    storage::log::LogStore,
+    types::Membership,
 };
 use openraft::async_runtime::WatchReceiver;
 use tokio::task::{AbortHandle, JoinSet};
-use tonic::{Code, Status, transport::Channel};
+use tonic::{Code, Status};
 
 use super::{Config, Context, MemberError, take_back::take_back};
-use crate::{
-    cluster_id::went_on,
-    network::{Channels, Purpose},
-    replica::{Roster, types::Membership},
-    storage::log::LogStore,
-};
 
-/// Whoever is there, and does not say who it is within this, counts as away.
-const IDENTIFY_WITHIN: Duration = Duration::from_secs(2);
 /// Whoever is met may first have to find out whether somebody else is this member.
 const MEET_WITHIN: Duration = Duration::from_secs(4);
 /// A member that can't be met for so long is told of.
@@ -39,22 +38,6 @@ const ELECTED_AFTER: Duration = Duration::from_secs(2);
 const PACE: Duration = Duration::from_millis(50);
 /// A member that was not met is looked for again after this, doubled each time up to the longest.
 const LOOK_AGAIN: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(1)];
-
-/// Who answered at an address.
-pub(super) struct Met {
-    pub(super) cluster_id: String,
-    pub(super) member_id: u64,
-    /// 0: its release does not say.
-    pub(super) process: u64,
-    /// As in `IdentifyResponse`; only there.
-    pub(super) machine: String,
-    /// Its cluster works; only there.
-    is_led: bool,
-    /// Its cluster does nothing before somebody says so; only there.
-    is_paused: bool,
-    /// What it knows; `None`: its release has no roster.
-    roster: Option<Told>,
-}
 
 /// Tells whoever is at an address what is known here, and hears what is known there.
 ///
@@ -82,23 +65,6 @@ async fn meet(channels: &Channels, address: &str, told: Told) -> Result<Met, Sta
     }
 }
 
-/// Asks who is at an address, and tells it nothing.
-pub(super) async fn identify(channels: &Channels, address: &str) -> Result<Met, Status> {
-    let mut client = client(channels, address)?;
-    let answer = tokio::time::timeout(IDENTIFY_WITHIN, client.identify(IdentifyRequest {})).await;
-    let answer = answer.map_err(|_| Status::deadline_exceeded("no answer"))?;
-    let answer = answer?.into_inner();
-    Ok(Met {
-        cluster_id: answer.cluster_id,
-        member_id: answer.member_id,
-        process: answer.process,
-        machine: answer.machine,
-        is_led: answer.is_led,
-        is_paused: answer.is_paused,
-        roster: None,
-    })
-}
-
 /// Whether a member of another cluster answers there.
 pub(crate) async fn is_of_another_cluster(
     channels: &Channels,
@@ -107,16 +73,6 @@ pub(crate) async fn is_of_another_cluster(
 ) -> bool {
     let met = identify(channels, address).await;
     met.is_ok_and(|met| met.cluster_id != cluster_id)
-}
-
-/// The way to a member that is known by its address only.
-pub(super) fn client(
-    channels: &Channels,
-    address: &str,
-) -> Result<AdmissionClient<Channel>, Status> {
-    let channel = channels.get(address, Purpose::Calls);
-    let channel = channel.map_err(|error| Status::invalid_argument(error.to_string()))?;
-    Ok(AdmissionClient::new(channel))
 }
 
 /// Whether another process than this one is this member, there.
@@ -136,22 +92,6 @@ pub(super) async fn runs_at(
 async fn goes_on(channels: &Channels, address: &str) -> bool {
     let met = identify(channels, address).await;
     met.is_ok_and(|met| !met.is_paused)
-}
-
-/// One of these addresses at which a member of this cluster answers, and the cluster works.
-pub(crate) async fn where_it_works(
-    channels: &Channels,
-    cluster_id: &str,
-    addresses: impl IntoIterator<Item = String>,
-) -> Option<String> {
-    let addresses: BTreeSet<String> = addresses.into_iter().collect();
-    let asked = addresses.into_iter().filter(|it| !it.is_empty());
-    let asked = asked.map(async |address| {
-        let met = identify(channels, &address).await.ok()?;
-        (met.is_led && met.cluster_id == cluster_id).then_some(address)
-    });
-    let answers = futures_util::future::join_all(asked).await;
-    answers.into_iter().flatten().next()
 }
 
 /// What a member that comes back finds out first: that nobody else is this member, that its files hold what it has

@@ -14,8 +14,8 @@ mod credentials;
 mod door;
 mod encryption;
 mod health;
-mod host;
 mod identity;
+mod key;
 mod key_command;
 mod listener;
 mod meet;
@@ -24,15 +24,29 @@ mod port;
 mod presence;
 mod recheck;
 mod renew;
+mod revisions;
+mod scrape;
 mod take_back;
+mod watch;
 mod web;
 mod wire;
 
 use std::{io, sync::Arc, time::Duration};
 
+use anneal_api::access::sessions::Sessions;
 use anneal_proto::log::v1::Identity;
 use anneal_provider::Registry;
 use anneal_seal::Seals;
+use anneal_store::{
+    backup,
+    network::{Addressee, Channels, TlsError},
+    replica::{Files, LeadershipView, Replica, RolledBack, Roster, StartError},
+    storage::{
+        directory::{DataDirectory, DirectoryError, READS_ENCRYPTED},
+        log::LogStore,
+    },
+    types::MemberNode,
+};
 use tokio::{
     sync::{Notify, watch as channel},
     task::JoinHandle,
@@ -44,23 +58,13 @@ pub use config::{Config, LISTEN, check};
 pub use credentials::KeptCredentials;
 pub(crate) use encryption::read_keys;
 pub use encryption::{Encryption, KeyError, KeySource};
-pub use host::Host;
-pub(crate) use meet::{is_of_another_cluster, where_it_works};
-pub use parts::{Context, Part};
+pub use key::{MissingKey, stack_names};
+pub use parts::Context;
 
-pub use crate::network::TlsFiles;
+pub use anneal_runtime::{engine::Part, host::Host};
+pub use anneal_store::network::TlsFiles;
 
 use self::listener::Listener;
-use crate::{
-    access::sessions::Sessions,
-    network::{Addressee, Channels, TlsError},
-    replica::{Files, LeadershipView, Replica, RolledBack, Roster, StartError, types::MemberNode},
-    seen::watch,
-    storage::{
-        directory::{DataDirectory, DirectoryError, READS_ENCRYPTED},
-        log::LogStore,
-    },
-};
 
 /// Leadership moves within this, or the others elect a leader by themselves.
 const HANDOVER: Duration = Duration::from_secs(2);
@@ -237,7 +241,7 @@ impl Member {
         replica.raise_level_after(config.raise_level_after);
         let stop = CancellationToken::new();
         let context = Context {
-            host: Host::of(&config),
+            host: Host::of(config.host_id.as_deref()),
             config: Arc::new(config),
             encryption,
             replica,
@@ -271,7 +275,13 @@ impl Member {
         let what = "what looks out for alarms";
         context.replica.oversee_errand(what, watched);
         if let Some(backups) = context.config.backups.clone() {
-            let made = tokio::spawn(crate::backup::run(context.clone(), backups));
+            let (replica, data_dir) = (context.replica.clone(), context.config.data_dir.clone());
+            let made = tokio::spawn(backup::run(
+                replica,
+                data_dir,
+                backups,
+                context.stop.clone(),
+            ));
             let what = "what makes backups";
             context.replica.oversee_errand(what, made);
         }

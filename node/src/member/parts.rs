@@ -4,24 +4,26 @@
 
 use std::sync::Arc;
 
+use anneal_api::{access::sessions::Sessions, service};
+use anneal_planner::{
+    machine::Machine,
+    preview::replaced_along,
+    submit::{Compiler, Pool},
+    submitter::Submitter,
+};
 use anneal_provider::Registry;
-use async_trait::async_trait;
+use anneal_runtime::{
+    dispatch::Revise,
+    engine::{self, Part},
+    host::Host,
+    programs, worker,
+};
+use anneal_store::replica::Replica;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::service::RoutesBuilder;
 
-use super::{Config, Encryption, Host};
-use crate::{
-    access::sessions::Sessions,
-    dispatch::Revise,
-    engine,
-    machine::Machine,
-    programs,
-    replica::Replica,
-    service,
-    submit::{Compiler, Pool, Submitter},
-    worker,
-};
+use super::{Config, Encryption, revisions::Revisions};
 
 /// What every part is given; clones share it.
 #[derive(Clone)]
@@ -48,17 +50,6 @@ pub struct Context {
     pub stop: CancellationToken,
 }
 
-/// A part that has to come to rest before the member stops.
-#[async_trait]
-pub trait Part: Send + Sync {
-    /// From now on nothing new starts.
-    fn drain(&self);
-    /// Waits until what runs has ended, and is reported.
-    async fn idle(&self);
-    /// Ends at once what still runs.
-    async fn stop(&self);
-}
-
 /// Starts every part, and adds its services.
 ///
 /// # Errors
@@ -71,10 +62,54 @@ pub(super) async fn start(
     compiler.limits = Arc::new(context.config.limits.clone());
     let memory = Pool::of(Machine::here(context.config.memory_bytes));
     let submitter = Submitter::new(context.replica.clone(), compiler).with_memory(memory);
-    let revisions: Arc<dyn Revise> = Arc::new(submitter.clone());
-    let (engine, handles) = engine::start(context, routes, Some(revisions))?;
-    let workers = worker::mount(context, routes, handles.hub);
-    programs::mount(context, routes);
-    service::mount(context, routes, submitter, handles.observer);
+    let revisions: Arc<dyn Revise> = Arc::new(Revisions(submitter.clone()));
+    let runtime = runtime_context(context);
+    let (engine, handles) = engine::start(&runtime, routes, Some(revisions))?;
+    let workers = worker::mount(&runtime, routes, handles.hub);
+    programs::mount(&context.replica, &context.providers, routes);
+    service::mount(api_context(context), routes, submitter, handles.observer);
     Ok(vec![engine, workers])
+}
+
+fn runtime_context(context: &Context) -> engine::Context {
+    let config = &context.config;
+    engine::Context {
+        replica: context.replica.clone(),
+        providers: context.providers.clone(),
+        host: context.host.clone(),
+        address: context.address.clone(),
+        data_dir: config.data_dir.clone(),
+        signal_url: signal_url(context).into(),
+        capacity: config.capacity,
+        labels: config.labels.clone(),
+        leases: config.leases,
+        history: config.history,
+        assigns_after: config.assigns_after.clone(),
+        replaced_along,
+        draining: context.draining.subscribe(),
+        stop: context.stop.clone(),
+    }
+}
+
+fn api_context(context: &Context) -> service::Context {
+    service::Context {
+        replica: context.replica.clone(),
+        providers: context.providers.clone(),
+        data_dir: context.config.data_dir.clone(),
+        host: context.host.clone(),
+        before: Arc::clone(&context.before),
+        address: context.address.clone(),
+        sessions: context.sessions.clone(),
+        stop: context.stop.clone(),
+    }
+}
+
+/// Where resources are signalled: at this member, unless it was told otherwise.
+fn signal_url(context: &Context) -> String {
+    let scheme = match context.config.tls {
+        Some(_) => "https",
+        None => "http",
+    };
+    let own = || format!("{scheme}://{}", context.address);
+    context.config.signal_url.clone().unwrap_or_else(own)
 }

@@ -10,6 +10,8 @@ use std::{
     task::{Context, Poll},
 };
 
+use anneal_api::access::{line::Line, token::without_tokens};
+use anneal_telemetry::traces::TracedCall;
 use axum::Router;
 use tonic::{
     Status,
@@ -27,7 +29,6 @@ use super::{
     door::{Counted, Door, Guarded},
     web,
 };
-use crate::{access::line::Line, seen::traces::TracedCall};
 
 /// What gRPC requests say of their content, and no other.
 const GRPC: &[u8] = b"application/grpc";
@@ -138,7 +139,7 @@ impl Port {
         if is_measured && let Err(why) = self.door.check_viewer(&request) {
             return refuse(anneal_heat::refused(why));
         }
-        let traced = (!is_open && !is_measured).then(|| TracedCall::http(&request));
+        let traced = (!is_open && !is_measured).then(|| TracedCall::http(&request, without_tokens));
         let answer = self.web.call(request.map(axum::body::Body::new));
         Box::pin(async move {
             let answer = match traced {

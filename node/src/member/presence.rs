@@ -7,10 +7,10 @@ use anneal_proto::{
     peer::v1::EnlistRequest,
 };
 use anneal_statemachine::level::NEWEST;
+use anneal_store::{network::identify::client, replica::MembershipError, types::MemberNode};
 use tonic::Code;
 
-use super::{Context, meet::client};
-use crate::replica::{MembershipError, types::MemberNode};
+use super::Context;
 
 /// Between two attempts.
 const TRY_AGAIN: Duration = Duration::from_millis(200);

@@ -3,10 +3,10 @@
 
 use std::time::{Duration, Instant};
 
+use anneal_store::network::Tls;
 use tokio_util::sync::CancellationToken;
 
 use super::door::Door;
-use crate::network::Tls;
 
 /// Between two looks at whether anything was revoked.
 const LOOK_EVERY: Duration = Duration::from_secs(1);

@@ -8,11 +8,11 @@ use std::{
     time::{Duration, SystemTime},
 };
 
+use anneal_store::network::Tls;
 use tokio::{sync::Notify, time::timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::Encryption;
-use crate::network::Tls;
 
 /// Between two looks at the files.
 const LOOK_EVERY: Duration = Duration::from_secs(10);

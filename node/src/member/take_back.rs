@@ -7,15 +7,13 @@
 use std::{io, time::Duration};
 
 use anneal_proto::peer::v1::{Roster, TakeBackRequest};
-use tonic::{Code, Status};
-
-use super::meet::client;
-use crate::{
+use anneal_store::{
     codec,
-    network::{Channels, MESSAGE_BYTES},
-    replica::types::{Entry, LogId},
+    network::{Channels, MESSAGE_BYTES, identify::client},
     storage::log::LogStore,
+    types::{Entry, LogId},
 };
+use tonic::{Code, Status};
 
 /// Entries come within this, or their owner counts as away.
 const WITHIN: Duration = Duration::from_secs(10);

@@ -7,8 +7,7 @@ use axum::{
     routing::get,
 };
 
-use super::{Context, health::unready};
-use crate::seen::scrape;
+use super::{Context, health::unready, scrape};
 
 /// For everybody who reaches the port: these tell nothing of what is there.
 pub(super) const OPEN: [&str; 2] = ["/livez", "/readyz"];

@@ -6,12 +6,13 @@ use std::{
     task::{Context, Poll},
 };
 
+use anneal_api::access::line::Line;
+use anneal_store::network::Tls;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
 use super::connection::Connection;
-use crate::{access::line::Line, network::Tls};
 
 /// One connection.
 pub(super) struct Wire {

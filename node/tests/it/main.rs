@@ -19,6 +19,7 @@ mod levels;
 mod listener;
 mod members;
 mod others_objects;
+mod overview;
 mod providers;
 mod released;
 mod restart;

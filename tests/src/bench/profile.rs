@@ -44,7 +44,7 @@ const THREADS: [(&str, &str); 4] = [
 ];
 
 /// What a function's name holds, and its stage. The first one counts.
-const FUNCTIONS: [(&str, &str); 22] = [
+const FUNCTIONS: [(&str, &str); 23] = [
     ("codec::command::decode", "apply: decode"),
     ("codec::row::encode", "apply: encode rows"),
     ("codec::event::encode", "apply: encode rows"),
@@ -54,17 +54,18 @@ const FUNCTIONS: [(&str, &str); 22] = [
     ("StateMachine>::apply", "apply: rules"),
     ("replica::machine::decode", "apply: decode"),
     ("replica::machine::Shared::apply", "apply: the rest"),
-    ("anneal_node::execute", "execute"),
+    ("anneal_runtime::execute", "execute"),
     ("dispatch::reports", "report"),
-    ("anneal_node::lease", "report"),
-    ("anneal_node::dispatch", "dispatch"),
-    ("anneal_node::observe", "dispatch"),
+    ("anneal_runtime::lease", "report"),
+    ("anneal_runtime::dispatch", "dispatch"),
+    ("anneal_runtime::observe", "dispatch"),
     ("codec::command::encode", "propose"),
-    ("anneal_node::submit::propose", "propose"),
+    ("anneal_planner::submitter::propose", "propose"),
     ("anneal_template::", "compile"),
-    ("anneal_node::submit", "compile"),
-    ("anneal_node::service", "client's requests"),
-    ("anneal_node::network", "replicate"),
+    ("anneal_planner::submit", "compile"),
+    ("anneal_api::service", "client's requests"),
+    ("anneal_store::network", "replicate"),
+    ("anneal_store::replica::server", "replicate"),
     ("openraft::", "Raft's core"),
     ("tokio::", "runtime"),
 ];
@@ -207,7 +208,7 @@ mod tests {
         let output = "tokio-rt-worker \n\
                       \t    7f malloc\n\
                       \t    1a anneal_statemachine::rules::examine::<impl anneal_statemachine::context::ApplyContext>::apply_rules\n\
-                      \t    1b anneal_node::replica::machine::Shared::apply\n\
+                      \t    1b anneal_store::replica::machine::Shared::apply\n\
                       \n\
                       log-writer \n\
                       \t    2a openraft::core::run\n\

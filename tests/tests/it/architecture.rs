@@ -8,7 +8,7 @@ use std::{
 };
 
 /// Crate directory → the workspace crates it may depend on (outside of tests and build scripts).
-const ARROWS: [(&str, &[&str]); 17] = [
+const ARROWS: [(&str, &[&str]); 25] = [
     ("proto", &[]),
     ("common/seal", &[]),
     ("statemachine", &[]),
@@ -22,16 +22,97 @@ const ARROWS: [(&str, &[&str]); 17] = [
         &["anneal-client", "anneal-proto", "anneal-template"],
     ),
     ("interfaces/ui", &["anneal-proto"]),
+    ("node/failpoint", &[]),
+    ("node/telemetry", &["anneal-proto", "anneal-statemachine"]),
+    (
+        "node/store",
+        &[
+            "anneal-failpoint",
+            "anneal-proto",
+            "anneal-seal",
+            "anneal-statemachine",
+            "anneal-telemetry",
+        ],
+    ),
+    (
+        "node/resource",
+        &[
+            "anneal-proto",
+            "anneal-provider",
+            "anneal-statemachine",
+            "anneal-store",
+            "anneal-template",
+        ],
+    ),
+    (
+        "node/worker",
+        &[
+            "anneal-proto",
+            "anneal-provider",
+            "anneal-statemachine",
+            "anneal-telemetry",
+        ],
+    ),
+    (
+        "node/planner",
+        &[
+            "anneal-proto",
+            "anneal-provider",
+            "anneal-resource",
+            "anneal-statemachine",
+            "anneal-store",
+            "anneal-telemetry",
+            "anneal-template",
+            "anneal-worker",
+        ],
+    ),
+    (
+        "node/runtime",
+        &[
+            "anneal-failpoint",
+            "anneal-heat",
+            "anneal-proto",
+            "anneal-provider",
+            "anneal-resource",
+            "anneal-statemachine",
+            "anneal-store",
+            "anneal-telemetry",
+            "anneal-template",
+            "anneal-worker",
+        ],
+    ),
+    (
+        "node/api",
+        &[
+            "anneal-heat",
+            "anneal-planner",
+            "anneal-proto",
+            "anneal-provider",
+            "anneal-resource",
+            "anneal-runtime",
+            "anneal-statemachine",
+            "anneal-store",
+            "anneal-telemetry",
+            "anneal-template",
+            "anneal-worker",
+        ],
+    ),
     (
         "node",
         &[
+            "anneal-api",
+            "anneal-failpoint",
             "anneal-heat",
-            "anneal-ui",
-            "anneal-statemachine",
-            "anneal-provider",
-            "anneal-seal",
-            "anneal-template",
+            "anneal-planner",
             "anneal-proto",
+            "anneal-provider",
+            "anneal-runtime",
+            "anneal-seal",
+            "anneal-statemachine",
+            "anneal-store",
+            "anneal-telemetry",
+            "anneal-template",
+            "anneal-ui",
         ],
     ),
     (

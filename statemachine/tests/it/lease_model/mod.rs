@@ -14,7 +14,7 @@
 //! applies nothing. A provider honours no keys, so that making twice makes two. Effects end with the lease (and what
 //! was sent before dies out within a tick), except where a test says otherwise; a margin of one tick covers a clock
 //! that misses one. It is a model of the protocol and not the code: the rows are judged by the simulation in
-//! `tests/simulation/`, the arithmetic of leases by the tests in `node/src/lease/`.
+//! `tests/simulation/`, the arithmetic of leases by the tests in `node/runtime/src/lease/`.
 //!
 //! **How to read it.** `params.rs` says what may go wrong, `step.rs` what may happen next, `apply.rs` what the state
 //! machine makes of it, `laws.rs` what must hold; `heal.rs` turns all faults off in *every* state reached, and asks that

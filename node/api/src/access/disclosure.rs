@@ -1,0 +1,60 @@
+//! Decides which secrets a response may contain.
+//!
+//! The caller's role sets the limit, and request flags only choose within that limit. No other
+//! module interprets `show_secrets` or `hide_values_only`.
+
+use anneal_planner::submit::namespace;
+use anneal_statemachine::access::Role;
+use tonic::{Request, Status};
+
+use super::{
+    asks::Asks,
+    permit::{Permit, permitted},
+};
+use crate::status::refused;
+
+/// The secrets that a response may contain. Each level includes the previous one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Disclosure {
+    /// No secrets. Applies to every caller below the operator role, regardless of flags.
+    Redacted,
+    /// Secrets that a resource type generates, such as random strings and signal tokens. They are
+    /// flagged as sensitive, so that clients can keep them off the screen.
+    Generated,
+    /// Also values computed from hidden parameters, as in Heat (`hide_values_only`).
+    Derived,
+    /// Also the values of hidden parameters (`show_secrets`).
+    Full,
+}
+
+impl Disclosure {
+    /// Whether values computed from hidden parameters are returned in clear text.
+    pub(crate) fn shows_derived(self) -> bool {
+        self >= Self::Derived
+    }
+
+    /// Whether the values of hidden parameters are returned in clear text.
+    pub(crate) fn shows_all(self) -> bool {
+        self == Self::Full
+    }
+}
+
+/// Authorizes a read, and returns its message with the disclosure level of the response.
+///
+/// # Errors
+/// The caller's role does not allow the request.
+pub(crate) fn authorize_read<M: Asks>(request: Request<M>) -> Result<(M, Disclosure), Status> {
+    let caller = Permit::of(&request)?.caller;
+    let message = permitted(request)?;
+    let within = message.namespace().map(namespace).transpose();
+    let disclosure = if !caller.has(Role::Operator, within.map_err(refused)?) {
+        Disclosure::Redacted
+    } else if message.shows_secrets() {
+        Disclosure::Full
+    } else if message.hides_values_only() {
+        Disclosure::Derived
+    } else {
+        Disclosure::Generated
+    };
+    Ok((message, disclosure))
+}

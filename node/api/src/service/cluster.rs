@@ -1,0 +1,497 @@
+//! The `Cluster` service.
+
+use anneal_planner::submit::{Refused, request_id};
+use anneal_proto::v1::{self, cluster_client::ClusterClient, cluster_server::Cluster};
+use anneal_runtime::queue;
+use anneal_statemachine::{
+    command::CommandKind,
+    id::{RequestId, Text},
+    row::LeaseState,
+    view::EngineView,
+};
+use anneal_store::{
+    cluster_id,
+    network::identify::where_it_works,
+    replica::{
+        MemberView, MembershipError, ProposeError, RaiseError, ReadError, Role, holding_back,
+    },
+};
+use anneal_telemetry::{clock::now_ms, totals::Totals};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Code, Request, Response, Status};
+
+use super::{
+    Api,
+    forward::{Place, place},
+    reads::{begin, outage},
+    stacks::on_leader,
+};
+use crate::{
+    access::permit::{Permit, permitted},
+    status::{membership, refused, status, storage, unreadable},
+};
+
+/// A member may be this far behind and still count as caught up: what a moment of load brings.
+const BEHIND_ENTRIES: u64 = 1000;
+
+#[tonic::async_trait]
+impl Cluster for Api {
+    type BackupStream = ReceiverStream<Result<v1::BackupChunk, Status>>;
+
+    async fn members(
+        &self,
+        request: Request<v1::MembersRequest>,
+    ) -> Result<Response<v1::MembersReply>, Status> {
+        begin(&self.replica, permitted(request)?.local).await?;
+        let members = self
+            .replica
+            .members()
+            .await
+            .into_iter()
+            .map(|member| v1::Member {
+                id: member.id,
+                address: member.address,
+                role: member.role.word().to_owned(),
+                last_log_index: member.last_log_index,
+                applied_index: member.applied_index,
+                reachable: member.reachable,
+                becomes_voter: member.becomes_voter,
+            });
+        let cluster = self.replica.cluster();
+        Ok(Response::new(v1::MembersReply {
+            members: members.collect(),
+            cluster_id: cluster.cluster_id,
+            leader: cluster.leader.unwrap_or_default(),
+        }))
+    }
+
+    async fn status(
+        &self,
+        request: Request<v1::MembersRequest>,
+    ) -> Result<Response<v1::ClusterStatus>, Status> {
+        begin(&self.replica, permitted(request)?.local).await?;
+        let cluster = self.replica.cluster();
+        let (totals, feature_level, paused) = self
+            .replica
+            .read(|state| (Totals::of(state), state.feature_level(), state.is_paused()));
+        let behind = cluster.last_log_index.saturating_sub(cluster.applied_index);
+        let (releases, alarms) = self.releases(feature_level).await;
+        Ok(Response::new(v1::ClusterStatus {
+            cluster_id: cluster.cluster_id,
+            leader: cluster.leader.unwrap_or_default(),
+            term: cluster.term,
+            answered_by: cluster.answered_by,
+            last_log_index: cluster.last_log_index,
+            applied_index: cluster.applied_index,
+            snapshot_index: cluster.checkpoint_index,
+            voters: u32::try_from(cluster.voters).unwrap_or(u32::MAX),
+            learners: u32::try_from(cluster.learners).unwrap_or(u32::MAX),
+            stacks: totals.stacks,
+            resources: totals.resources,
+            in_flight: totals.running,
+            feature_level,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            healthy: self.replica.is_led() && behind <= BEHIND_ENTRIES,
+            releases,
+            paused,
+            alarms,
+        }))
+    }
+
+    async fn upgrade(
+        &self,
+        request: Request<v1::UpgradeRequest>,
+    ) -> Result<Response<v1::UpgradeReply>, Status> {
+        // A leader that is too old does not know this call: whoever is asked can tell that, and who else is.
+        begin(&self.replica, false).await?;
+        self.replica.next_level().await.map_err(not_raised)?;
+        let v1::UpgradeRequest {} = on_leader!(self, request, ClusterClient, upgrade);
+        let before = self.replica.level().get();
+        let feature_level = self.replica.raise_level().await.map_err(not_raised)?;
+        Ok(Response::new(v1::UpgradeReply {
+            feature_level,
+            changed: feature_level != before,
+        }))
+    }
+
+    async fn promote(
+        &self,
+        request: Request<v1::MemberVerbRequest>,
+    ) -> Result<Response<v1::MemberVerbReply>, Status> {
+        let message = on_leader!(self, request, ClusterClient, promote, ask_patiently);
+        let member = self.member(&message).await?;
+        let changed = member.role == Role::Learner;
+        self.replica.promote(member.id).await.map_err(membership)?;
+        Ok(self.verb_reply(changed))
+    }
+
+    async fn demote(
+        &self,
+        request: Request<v1::MemberVerbRequest>,
+    ) -> Result<Response<v1::MemberVerbReply>, Status> {
+        let message = on_leader!(self, request, ClusterClient, demote, ask_patiently);
+        let member = self.member(&message).await?;
+        let changed = member.role != Role::Learner;
+        self.replica.demote(member.id).await.map_err(membership)?;
+        Ok(self.verb_reply(changed))
+    }
+
+    async fn remove(
+        &self,
+        request: Request<v1::MemberVerbRequest>,
+    ) -> Result<Response<v1::MemberVerbReply>, Status> {
+        let message = on_leader!(self, request, ClusterClient, remove, ask_patiently);
+        let id = self.member(&message).await?.id;
+        // Its engine lives on for a while, and would be given work that nobody hears of again.
+        let was_drained = self.replica.read(|state| state.drained().contains(&id));
+        if !was_drained && let Err(error) = self.drain_member(&message, true).await {
+            // A cluster of an older level knows no such thing.
+            anneal_telemetry::debug!(%error, "a member is removed that is in service");
+        }
+        match self.replica.remove(id).await {
+            Ok(()) => Ok(self.verb_reply(true)),
+            // It is asked for again where leadership has moved to.
+            Err(error @ MembershipError::NotLeader(_)) => Err(membership(error)),
+            Err(error) => {
+                if !was_drained {
+                    self.drain_member(&message, false).await?;
+                }
+                Err(membership(error))
+            }
+        }
+    }
+
+    async fn transfer_leader(
+        &self,
+        request: Request<v1::MemberVerbRequest>,
+    ) -> Result<Response<v1::MemberVerbReply>, Status> {
+        let message = on_leader!(self, request, ClusterClient, transfer_leader, ask_patiently);
+        let to = match message.member == 0 && message.address.is_empty() {
+            true => None,
+            false => Some(self.member(&message).await?.id),
+        };
+        let before = self.replica.member_id();
+        let leader = self.replica.transfer_leader(to).await.map_err(membership)?;
+        Ok(Response::new(v1::MemberVerbReply {
+            leader: leader.member_id,
+            changed: leader.member_id != before,
+        }))
+    }
+
+    async fn activity(
+        &self,
+        request: Request<v1::MembersRequest>,
+    ) -> Result<Response<v1::ActivityReply>, Status> {
+        permitted(request)?;
+        let waited = queue::age(&self.replica);
+        Ok(Response::new(v1::ActivityReply {
+            queue_age_ms: u64::try_from(waited.as_millis()).unwrap_or(u64::MAX),
+            ..self.replica.activity().last_hour(now_ms())
+        }))
+    }
+
+    async fn engines(
+        &self,
+        request: Request<v1::MembersRequest>,
+    ) -> Result<Response<v1::EnginesReply>, Status> {
+        begin(&self.replica, permitted(request)?.local).await?;
+        let membership = self.replica.membership();
+        let engines = self.replica.read(|state| {
+            // Of a member that was removed there is nothing to see, unless its machine is still to be forgotten.
+            let is_of_use = |view: &EngineView<'_>| {
+                view.row.lease != LeaseState::Expired
+                    || membership.get_node(&view.engine.member).is_some()
+                    || state.is_missed(&view.row.host)
+            };
+            state
+                .engines()
+                .filter(is_of_use)
+                .map(|view| v1::Engine {
+                    member_id: view.engine.member,
+                    incarnation: view.engine.incarnation,
+                    address: view.row.address.to_string(),
+                    host_id: view.row.host.to_string(),
+                    lease: view.row.lease.word().to_owned(),
+                    capacity: match view.row.lease {
+                        LeaseState::Expired => 0,
+                        LeaseState::Live | LeaseState::Draining => view.row.capacity,
+                    },
+                    in_flight: u32::try_from(view.in_flight).unwrap_or(u32::MAX),
+                    labels: labels(&view.row.labels),
+                })
+                .collect()
+        });
+        Ok(Response::new(v1::EnginesReply { engines }))
+    }
+
+    async fn forget_host(
+        &self,
+        request: Request<v1::ForgetHostRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        let message = on_leader!(self, request, ClusterClient, forget_host);
+        let request = request_id(&message.request_id).map_err(refused)?;
+        let host = message.host_id.into();
+        let kind = CommandKind::ForgetHost { request, host };
+        let committed = self
+            .submitter
+            .commit_accepted(kind)
+            .await
+            .map_err(refused)?;
+        Ok(Response::new(v1::ChangeReply {
+            changed: true,
+            index: committed.index,
+            ..Default::default()
+        }))
+    }
+
+    async fn backup(
+        &self,
+        request: Request<v1::MembersRequest>,
+    ) -> Result<Response<Self::BackupStream>, Status> {
+        begin(&self.replica, permitted(request)?.local).await?;
+        Ok(Response::new(super::backup::chunks(self)))
+    }
+
+    async fn clear_alarm(
+        &self,
+        request: Request<v1::ClearAlarmRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        let message = permitted(request)?;
+        let mut changed = false;
+        for member in self.replica.members().await {
+            if message.member == 0 || message.member == member.id {
+                let name = message.name.clone();
+                let cleared = self.replica.clear_alarm(member.id, &member.address, name);
+                match cleared.await {
+                    Ok(was) => changed |= was,
+                    // It was asked for by name.
+                    Err(error) if message.member != 0 => return Err(error),
+                    Err(_) => {}
+                }
+            }
+        }
+        Ok(Response::new(v1::ChangeReply {
+            changed,
+            ..Default::default()
+        }))
+    }
+
+    async fn audit(
+        &self,
+        request: Request<v1::AuditRequest>,
+    ) -> Result<Response<v1::AuditReply>, Status> {
+        let permit = Permit::of(&request)?;
+        let message = permitted(request)?;
+        begin(&self.replica, false).await?;
+        super::audit::page(&self.replica, &permit, &message).map(Response::new)
+    }
+
+    async fn drain(
+        &self,
+        request: Request<v1::MemberVerbRequest>,
+    ) -> Result<Response<v1::MemberVerbReply>, Status> {
+        let message = on_leader!(self, request, ClusterClient, drain);
+        self.drain_member(&message, true).await
+    }
+
+    async fn undrain(
+        &self,
+        request: Request<v1::MemberVerbRequest>,
+    ) -> Result<Response<v1::MemberVerbReply>, Status> {
+        let message = on_leader!(self, request, ClusterClient, undrain);
+        self.drain_member(&message, false).await
+    }
+
+    async fn pause(
+        &self,
+        request: Request<v1::ClusterVerbRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        let message = on_leader!(self, request, ClusterClient, pause);
+        self.pause_all(&message, true).await
+    }
+
+    async fn resume(
+        &self,
+        request: Request<v1::ClusterVerbRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        let message = on_leader!(self, request, ClusterClient, resume);
+        self.check_alone().await?;
+        self.pause_all(&message, false).await
+    }
+
+    async fn providers(
+        &self,
+        request: Request<v1::ProvidersRequest>,
+    ) -> Result<Response<v1::ProvidersReply>, Status> {
+        let only = permitted(request)?.r#type;
+        let registry = self.submitter.compiler().registry;
+        let types: Vec<v1::ProviderType> = registry
+            .listed()
+            .filter(|schema| only.is_empty() || schema.name == only)
+            .map(|schema| v1::ProviderType {
+                provider: provider_of(&schema.name).to_owned(),
+                r#type: schema.name.clone(),
+                description: schema.description.clone(),
+                schema_json: schema.json().to_string(),
+            })
+            .collect();
+        if types.is_empty() && !only.is_empty() {
+            let mut text = format!("there is no resource type {only}");
+            if let Some(near) = registry.nearest(&only) {
+                text.push_str(&format!("; did you mean {near}?"));
+            }
+            return Err(status(Code::NotFound, "type_not_found", &text));
+        }
+        Ok(Response::new(v1::ProvidersReply { types }))
+    }
+}
+
+fn labels(labels: &[(Text, Text)]) -> Vec<String> {
+    let one = |(name, value): &(Text, Text)| format!("{name}={value}");
+    labels.iter().map(one).collect()
+}
+
+/// The provider's name: the type's, without its last word.
+fn provider_of(type_name: &str) -> &str {
+    type_name
+        .rsplit_once("::")
+        .map_or(type_name, |(provider, _)| provider)
+}
+
+fn not_raised(error: RaiseError) -> Status {
+    let message = error.to_string();
+    match error {
+        RaiseError::HeldBack { .. } => {
+            status(Code::FailedPrecondition, "level_held_back", &message)
+        }
+        RaiseError::Propose(ProposeError::NotLeader(hint)) => {
+            unreadable(ReadError::NotLeader(hint))
+        }
+        RaiseError::Propose(_) => status(Code::Unavailable, "no_quorum", &message),
+        RaiseError::Storage(_) => storage(message),
+    }
+}
+
+impl Api {
+    /// The cluster from whose state this one began must not work any more: both would manage the same things.
+    async fn check_alone(&self) -> Result<(), Status> {
+        let own = &self.replica.addressee().cluster_id;
+        let Some(before) = cluster_id::before(own) else {
+            return Ok(());
+        };
+        let listened = self.before.iter().cloned();
+        match where_it_works(self.replica.channels(), before, listened).await {
+            Some(address) => {
+                let text = format!(
+                    "the cluster from whose state this one began works: {address} answers, and knows its leader. Both would manage the same \
+                     things. End all of its members first, or leave this one paused"
+                );
+                Err(status(
+                    Code::FailedPrecondition,
+                    "cluster_before_works",
+                    &text,
+                ))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Pauses the whole cluster, or has it go on.
+    async fn pause_all(
+        &self,
+        message: &v1::ClusterVerbRequest,
+        paused: bool,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        let request = request_id(&message.request_id).map_err(refused)?;
+        let was = self.replica.read(|state| state.is_paused());
+        let kind = CommandKind::PauseCluster { request, paused };
+        let committed = self.submitter.commit_accepted(kind).await;
+        let committed = committed.map_err(refused)?;
+        Ok(Response::new(v1::ChangeReply {
+            changed: was != paused,
+            index: committed.index,
+            ..Default::default()
+        }))
+    }
+
+    /// What every member runs, and how it stands to the others.
+    async fn releases(&self, feature_level: u32) -> (Vec<v1::MemberRelease>, Vec<v1::Alarm>) {
+        let mut members = self.replica.releases().await;
+        let mut alarms = Vec::new();
+        for member in &mut members {
+            alarms.extend(member.alarms.drain(..).map(|alarm| v1::Alarm {
+                member: member.id,
+                name: alarm.name,
+                since_ms: alarm.since_ms,
+                text: alarm.text,
+            }));
+        }
+        let differing = self.replica.differing();
+        let holding_back = holding_back(&members, feature_level);
+        let holding_back: Vec<u64> = holding_back.iter().map(|member| member.id).collect();
+        let told = members.into_iter().map(|member| {
+            let reachable = member.release.is_some();
+            let (version, newest_level) = member.release.map_or_else(Default::default, |release| {
+                (release.version, release.newest_level)
+            });
+            v1::MemberRelease {
+                id: member.id,
+                address: member.address,
+                reachable,
+                version,
+                newest_level,
+                holds_back: holding_back.contains(&member.id),
+                differs_at: differing.get(&member.id).copied().unwrap_or_default(),
+            }
+        });
+        (told.collect(), alarms)
+    }
+
+    /// Takes a member's engine out of service, or puts it back.
+    async fn drain_member(
+        &self,
+        message: &v1::MemberVerbRequest,
+        drained: bool,
+    ) -> Result<Response<v1::MemberVerbReply>, Status> {
+        let member = self.member(message).await?.id;
+        let was = self.replica.read(|state| state.drained().contains(&member));
+        let request = RequestId(uuid::Uuid::now_v7().into_bytes());
+        let kind = CommandKind::DrainMember {
+            request,
+            member,
+            drained,
+        };
+        let committed = self.submitter.commit_accepted(kind).await;
+        committed.map_err(refused)?;
+        Ok(self.verb_reply(was != drained))
+    }
+
+    /// The member that a verb is about, by id or by address.
+    async fn member(&self, message: &v1::MemberVerbRequest) -> Result<MemberView, Status> {
+        if message.member == 0 && message.address.is_empty() {
+            let text = "say which member: by id or by address".to_owned();
+            return Err(refused(Refused::Argument(text)));
+        }
+        let members = self.replica.members().await;
+        if members.is_empty() {
+            return Err(outage(&self.replica, "this member knows no other yet").await);
+        }
+        let found = members.into_iter().find(|member| match message.member {
+            0 => member.address == message.address,
+            id => member.id == id,
+        });
+        found.ok_or_else(|| {
+            let which = match message.member {
+                0 => message.address.clone(),
+                id => id.to_string(),
+            };
+            let text = format!("there is no member {which}");
+            status(Code::NotFound, "no_such_member", &text)
+        })
+    }
+
+    fn verb_reply(&self, changed: bool) -> Response<v1::MemberVerbReply> {
+        let leader = self.replica.cluster().leader.unwrap_or_default();
+        Response::new(v1::MemberVerbReply { leader, changed })
+    }
+}

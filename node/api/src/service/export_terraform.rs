@@ -1,0 +1,97 @@
+//! The compiled facts that a client needs to turn an export into a Terraform state file.
+//!
+//! The client cannot take them from the exported template, which lacks the resources of nested
+//! templates and groups, and whose functions and environments are not evaluated.
+
+use std::collections::BTreeSet;
+
+use anneal_planner::submit::{Refused, Stored as _, read_parameters};
+use anneal_statemachine::{
+    command::ReplacementPolicy,
+    digest::Digest,
+    id::{StackId, Text},
+};
+use anneal_store::replica::Replica;
+use anneal_template::{
+    HOSTED, Known, Lookup, ParameterValues, ProviderConfig, evaluate_output, evaluate_partial,
+    external_id,
+};
+use serde_json::{Value, json};
+
+/// Describes the resources of a stack that uses Terraform providers.
+pub(super) struct TerraformFacts {
+    replica: Replica,
+    stack: StackId,
+    parameters: ParameterValues,
+}
+
+impl TerraformFacts {
+    /// `None` if the stack with these parameter values has no Terraform provider.
+    pub(super) fn read(
+        replica: &Replica,
+        stack: StackId,
+        parameters: Option<Digest>,
+    ) -> Result<Option<Self>, Refused> {
+        let Some(digest) = parameters else {
+            return Ok(None);
+        };
+        let parameters = read_parameters(&replica.blob(digest)?)?;
+        let is_used = parameters.values().any(|it| it.value.get(HOSTED).is_some());
+        Ok(is_used.then(|| Self {
+            replica: replica.clone(),
+            stack,
+            parameters,
+        }))
+    }
+
+    /// The facts about one resource, whose compiled metadata is `metadata`. Null if the resource has
+    /// no definition.
+    pub(super) fn of(&self, name: &str, metadata: &[u8]) -> Result<Value, Refused> {
+        let Some(desired) = self.replica.desired(self.stack, name) else {
+            return Ok(Value::Null);
+        };
+        let created_from = self.replica.read(|state| {
+            let resource = state.resource(state.resource_named(self.stack, name)?)?;
+            Some(resource.current?.row.definition)
+        });
+        let Some(wanted) = desired.definition.or(created_from) else {
+            return Ok(Value::Null);
+        };
+        // Until an update succeeds, the object still belongs to the provider of its old definition.
+        let actual = self.replica.definition(created_from.unwrap_or(wanted))?;
+        let wanted = self.replica.definition(wanted)?;
+        let config = ProviderConfig::of(&actual.body).map_err(Refused::storage)?;
+        let secrets = config.as_ref().and_then(|it| it.secrets(&self.parameters));
+        let referenced = wanted.references.iter().map(|it| &it.resource);
+        let requires: BTreeSet<&Text> = referenced.chain(&desired.depends_on).collect();
+        let metadata = evaluate_output(metadata, &NoValues).ok();
+        let properties = evaluate_partial(&actual.body, &NoValues).ok();
+        let policy = desired.policy.as_ref().map(|it| it.replacement);
+        Ok(json!({
+            "external": external_id(&actual.body).or(external_id(&wanted.body)).is_some(),
+            "address": metadata.as_ref().and_then(|it| it.value["terraform"].as_str()),
+            "provider": config.as_ref().and_then(ProviderConfig::name),
+            "source": secrets.and_then(|it| it[HOSTED]["source"].as_str()),
+            "requires": requires.into_iter().map(|it| &**it).collect::<Vec<&str>>(),
+            "create_first": policy == Some(ReplacementPolicy::CreateFirst),
+            "sensitive": properties.map(|it| it.sensitive).unwrap_or_default(),
+        }))
+    }
+}
+
+/// Leaves all references to other resources unknown.
+struct NoValues;
+
+impl Lookup for NoValues {
+    fn stack_id(&self) -> Option<String> {
+        None
+    }
+
+    fn reference_id(&self, _: &str) -> Option<Known> {
+        None
+    }
+
+    fn attribute(&self, _: &str, _: &str) -> Option<Known> {
+        None
+    }
+}

@@ -1,0 +1,152 @@
+//! The revisions of a stack that are kept: when, by whom, and what became of each.
+
+use anneal_proto::v1;
+use anneal_statemachine::{
+    StateMachine,
+    id::{Revision, StackId},
+    row::StackRow,
+    view::RevisionView,
+};
+use tonic::{Code, Status};
+
+use super::token;
+use crate::status::status;
+
+/// A page of revisions, oldest first, and where the next one begins.
+pub(crate) fn page(
+    state: &StateMachine,
+    stack: StackId,
+    message: &v1::HistoryRequest,
+) -> Result<v1::HistoryReply, Status> {
+    let limit = token::page_items(message.page_size);
+    let after = match token::read::<1>(&message.page_token)? {
+        None => 0,
+        Some([after]) => after.parse().map_err(|_| {
+            let text = "this page token is none of ours";
+            status(Code::InvalidArgument, "page_token", text)
+        })?,
+    };
+    let Some(view) = state.stack(stack) else {
+        return Ok(v1::HistoryReply::default());
+    };
+    let row = view.row;
+    let mut revisions: Vec<v1::Revision> = state
+        .revisions(stack)
+        .filter(|made| made.revision.0 > after)
+        .take(limit + 1)
+        .map(|made| shown(row, &made))
+        .collect();
+    let is_more = revisions.len() > limit;
+    revisions.truncate(limit);
+    let last = revisions.last().map_or(after, |last| last.revision);
+    // What it replaced may be forgotten; that it is the current one is not.
+    if !is_more && last < row.revision.0 {
+        revisions.push(current(row));
+    }
+    let next_page_token = match is_more {
+        true => token::write(&[&last.to_string()]),
+        false => String::new(),
+    };
+    Ok(v1::HistoryReply {
+        revisions,
+        next_page_token,
+    })
+}
+
+fn shown(row: &StackRow, made: &RevisionView<'_>) -> v1::Revision {
+    let rollback_to = made.row.rollback_to;
+    v1::Revision {
+        time_ms: made.row.wall_ms,
+        by: made.row.by.as_deref().unwrap_or_default().to_owned(),
+        change: change(row, made.revision, rollback_to).to_owned(),
+        rollback_to: rollback_to.map_or(0, |to| to.0),
+        ..standing(row, made.revision)
+    }
+}
+
+fn current(row: &StackRow) -> v1::Revision {
+    v1::Revision {
+        time_ms: row.revised_wall_ms,
+        change: change(row, row.revision, None).to_owned(),
+        ..standing(row, row.revision)
+    }
+}
+
+fn standing(row: &StackRow, revision: Revision) -> v1::Revision {
+    v1::Revision {
+        revision: revision.0,
+        current: revision == row.revision,
+        settled: revision == row.settled_revision,
+        ..Default::default()
+    }
+}
+
+fn change(row: &StackRow, revision: Revision, rollback_to: Option<Revision>) -> &'static str {
+    match rollback_to {
+        Some(_) => "rollback",
+        None if revision == row.revision && row.deleting => "delete",
+        None if revision == Revision(1) => "create",
+        None => "update",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use anneal_statemachine::{
+        command::{Change, ChangeStack, Command, CommandKind, Difference, Stamp},
+        id::RequestId,
+    };
+
+    use super::*;
+    use crate::service::fixtures::resource;
+
+    #[test]
+    fn revisions_come_in_pages_with_the_current_one_last() {
+        let mut state = StateMachine::new();
+        for (number, body) in (1..).zip(["one", "two", "three"]) {
+            let difference = Difference {
+                set: vec![resource("a", body)],
+                ..Difference::default()
+            };
+            let change = match number {
+                1 => Change::Create { difference },
+                _ => Change::Update {
+                    base: Revision(number - 1),
+                    difference,
+                },
+            };
+            let change = ChangeStack {
+                request: RequestId([number as u8; 16]),
+                namespace: "default".into(),
+                name: "s".into(),
+                by: Some(format!("user {number}").into()),
+                change,
+            };
+            let kind = CommandKind::ChangeStack(change);
+            let stamp = Stamp::default();
+            state.apply(number, Command { stamp, kind });
+        }
+        let stack = state.stack_named("default", "s").expect("it was made");
+        let mut message = v1::HistoryRequest {
+            page_size: 2,
+            ..Default::default()
+        };
+        let first = page(&state, stack, &message).expect("a page");
+        message.page_token = first.next_page_token;
+        let second = page(&state, stack, &message).expect("a page");
+        assert_eq!(second.next_page_token, "");
+        let all = first.revisions.iter().chain(&second.revisions);
+        let told: Vec<_> = all
+            .map(|it| (it.revision, it.by.as_str(), it.change.as_str(), it.current))
+            .collect();
+        let expected = [
+            (1, "user 1", "create", false),
+            (2, "user 2", "update", false),
+            (3, "user 3", "update", true),
+        ];
+        assert_eq!(told, expected);
+
+        message.page_token = "none of ours".into();
+        assert!(page(&state, stack, &message).is_err());
+    }
+}

@@ -1,0 +1,41 @@
+//! Checks a health mark on a nested template or a group, which applies to all objects inside it.
+
+use anneal_planner::{submit::Refused, submitter::Asked};
+use anneal_statemachine::{StateMachine, id::Text, level::Feature};
+
+/// The most resources that one mark covers. A single log entry marks them all, and no entry may
+/// take long to apply.
+const MAX_MARKED_RESOURCES: usize = 1000;
+
+/// Returns whether the resource `name` contains objects that can be marked.
+///
+/// # Errors
+/// If it contains too many resources, or the cluster's feature level is too low.
+pub(super) fn check(state: &StateMachine, asked: &Asked, name: &str) -> Result<bool, Refused> {
+    let Some(stack) = state.stack_named(&asked.namespace, &asked.name) else {
+        return Ok(false);
+    };
+    let prefix = Text::from(format!("{name}/"));
+    let inside: Vec<_> = state
+        .resources_after(stack, Some(&prefix))
+        .filter_map(|id| state.resource(id))
+        .take_while(|resource| resource.name.starts_with(&*prefix))
+        .take(MAX_MARKED_RESOURCES + 1)
+        .collect();
+    if inside.is_empty() {
+        return Ok(false);
+    }
+    if state.feature_level() < Feature::NestedResourcesAreMarked.since() {
+        return Err(Refused::Argument(format!(
+            "cannot mark {name}: marking a nested template or a group needs a higher feature \
+             level; run `anneal cluster upgrade`, then try again"
+        )));
+    }
+    if inside.len() > MAX_MARKED_RESOURCES {
+        return Err(Refused::Argument(format!(
+            "cannot mark {name}: it contains more than {MAX_MARKED_RESOURCES} resources; mark \
+             the resources inside it ({name}/NAME) instead"
+        )));
+    }
+    Ok(inside.iter().any(|resource| resource.current.is_some()))
+}

@@ -1,0 +1,174 @@
+//! Redacts templates, environments and files.
+
+use anneal_planner::submit::{NothingKnown, Refused, Stored as _, each_desired, read_fragment};
+use anneal_proto::stored::v1::Head;
+use anneal_provider::is_hosted;
+use anneal_statemachine::row::DesiredRow;
+use anneal_template::{Fragment, evaluate_partial, folder_of};
+use anneal_worker::types::declared_schemas;
+use serde_json::Value;
+
+use super::{
+    Loaded, Redactor,
+    external_types::ExternalTypes,
+    source::{Masking, parse_template, scrub_document},
+};
+use crate::service::mask::MASK;
+
+/// Parses a stored document. An empty string is a document that the stack does not have.
+fn parse(json: &str) -> Result<Value, Refused> {
+    match json {
+        "" => Ok(Value::Null),
+        json => serde_json::from_str(json).map_err(Refused::storage),
+    }
+}
+
+impl Redactor {
+    fn masking(&self, folder: &str, run: impl FnOnce(&mut Masking<'_>)) {
+        let Loaded {
+            scanner, secrets, ..
+        } = &mut *self.loaded.borrow_mut();
+        run(&mut Masking {
+            scanner,
+            secrets,
+            registry: &self.registry,
+            folder,
+        });
+    }
+
+    pub(super) fn scan_head(&self, head: &Head) -> Result<(), Refused> {
+        let (template, environment) = (parse(&head.template)?, parse(&head.environment)?);
+        let files = head.files.iter();
+        let files: Vec<(&str, &[u8])> = files.map(|it| (&*it.path, &*it.content)).collect();
+        self.masking("", |masking| {
+            masking.scanner.add_environment(&environment);
+            masking.scan(environment, &[]);
+            masking.scan(template, &files);
+        });
+        Ok(())
+    }
+
+    pub(super) fn scan_fragment(&self, fragment: &Fragment) -> Result<(), Refused> {
+        let resource = parse(&fragment.text)?;
+        let files = fragment.files.iter();
+        let files: Vec<(&str, &[u8])> = files.map(|it| (&*it.path, &*it.content)).collect();
+        self.masking("", |masking| masking.scan(resource, &files));
+        Ok(())
+    }
+
+    /// Loads the schemas of worker types, unless they are loaded. Must precede [`Self::scan_definition`].
+    fn load_external_types(&self) {
+        let scanner = &mut self.loaded.borrow_mut().scanner;
+        scanner.external_types.get_or_insert_with(|| {
+            let declared = self.replica.read(|state| state.declared_types().clone());
+            ExternalTypes::new(declared_schemas(&declared))
+        });
+    }
+
+    /// Scans the definition of the group member `name`. Must precede the redaction of its source.
+    pub(in crate::service) fn scan_member(&self, name: &str) {
+        self.load_external_types();
+        if let Some(desired) = self.replica.desired(self.stack, name) {
+            // Without the definition, all properties of a Terraform type are masked.
+            let _ = self.scan_definition(&desired);
+        }
+    }
+
+    /// Records the secret properties of a plugin or worker type. Its schema is not available here,
+    /// but the compiler has marked those properties in the definition.
+    fn scan_definition(&self, desired: &DesiredRow) -> Result<(), Refused> {
+        let is_built_in = |name: &str| !is_hosted(name) && self.registry.schema(name).is_some();
+        let digest = desired.definition.filter(|digest| {
+            self.replica.read(|state| {
+                let definition = state.definition(*digest);
+                definition.is_none_or(|(type_name, _)| !is_built_in(type_name))
+            })
+        });
+        let Some(digest) = digest else {
+            return Ok(());
+        };
+        let definition = self.replica.definition(digest)?;
+        let evaluated = evaluate_partial(&definition.body, &NothingKnown);
+        let evaluated = evaluated.map_err(Refused::storage)?;
+        let scanner = &mut self.loaded.borrow_mut().scanner;
+        if let Some(types) = &mut scanner.external_types {
+            types.add_definition(&definition.type_name, evaluated.properties);
+        }
+        for pointer in evaluated.sensitive {
+            let mut steps = pointer.rsplit('/');
+            if let Some(key) = steps.find(|step| step.parse::<usize>().is_err()) {
+                scanner.add_secret_property(&key.replace("~1", "/").replace("~0", "~"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Scans the source of the whole stack, and of `earlier` versions of its resources. Must be
+    /// called before any document is redacted. Only responses that return the whole source need it.
+    pub(in crate::service) fn scan_stack(
+        &self,
+        head: &Head,
+        earlier: &[&DesiredRow],
+    ) -> Result<(), Refused> {
+        let for_each = |scan: &dyn Fn(&DesiredRow) -> Result<(), Refused>| {
+            let mut result = earlier.iter().try_for_each(|desired| scan(desired));
+            each_desired(&self.replica, self.stack, |_, desired| {
+                if result.is_ok() {
+                    result = scan(&desired);
+                }
+            });
+            result
+        };
+        self.load_external_types();
+        for_each(&|desired| self.scan_definition(desired))?;
+        self.scan_head(head)?;
+        for_each(&|desired| {
+            self.scan_fragment(&read_fragment(&self.replica.blob(desired.fragment)?)?)
+        })
+    }
+
+    /// Redacts a parsed template, environment or resource, and returns whether it changed.
+    pub(super) fn source(&self, source: &mut Value, folder: &str) -> bool {
+        let original = source.clone();
+        self.masking(folder, |masking| {
+            masking.document(source);
+            scrub_document(masking.secrets, source);
+        });
+        *source != original
+    }
+
+    /// Redacts the stored JSON of a template or of one resource.
+    pub(in crate::service) fn document(&self, json: &mut String) -> Result<(), Refused> {
+        let mut source = parse(json)?;
+        if self.source(&mut source, "") {
+            *json = source.to_string();
+        }
+        Ok(())
+    }
+
+    /// Redacts an environment. A default for a parameter that no template declares is removed too,
+    /// because it may be the secret of another stack that shares the environment.
+    pub(in crate::service) fn environment(&self, environment: &mut Value) {
+        if let Some(Value::Object(defaults)) = environment.get_mut("parameter_defaults") {
+            let scanner = &self.loaded.borrow().scanner;
+            defaults.retain(|name, _| scanner.is_public_parameter(name));
+        }
+        self.source(environment, "");
+    }
+
+    /// Redacts an included file. A template that contains secrets is returned as JSON.
+    pub(in crate::service) fn file(&self, path: &str, content: &mut String) {
+        let is_secret = self.loaded.borrow().scanner.is_secret_file(path);
+        match (is_secret, parse_template(content)) {
+            (true, _) | (_, Some(Err(_))) => MASK.clone_into(content),
+            (false, Some(Ok(mut template))) => {
+                let has_changed = self.source(&mut template, folder_of(path));
+                // A secret in a comment is dropped with the comment.
+                if has_changed || self.loaded.borrow().secrets.occurs_in(content) {
+                    *content = template.to_string();
+                }
+            }
+            (false, None) => self.text(content),
+        }
+    }
+}

@@ -1,0 +1,311 @@
+//! Removes secrets from the responses of callers who may not see any.
+//!
+//! Heat's REST API and the web UI call the gRPC services as their own caller, so this module is
+//! the only redaction layer for all three. It combines two mechanisms:
+//!
+//! * Values that are marked as sensitive are replaced.
+//! * Text that carries no mark (messages, ids, logs, files) is searched for the secrets that could
+//!   have reached it: the stack's hidden parameters, the hidden parameters of the enclosing nested
+//!   templates, and the sensitive attributes of the resource and its dependencies.
+//!
+//! The work per response is bounded by the limits below, not by the size of the stack.
+
+mod documents;
+mod external_types;
+mod logs;
+mod responses;
+mod secret_set;
+mod source;
+
+use std::{
+    cell::RefCell,
+    collections::{HashSet, VecDeque},
+    sync::Arc,
+};
+
+use anneal_planner::submit::{
+    Refused, read_fragment, read_head, read_parameters, values::is_secret_by_type,
+};
+use anneal_provider::Registry;
+use anneal_statemachine::{
+    StateMachine,
+    digest::Digest,
+    id::{InstanceId, ResourceId, Revision, StackId, Text},
+    row::{RowKey, RowValue},
+};
+use anneal_store::replica::Replica;
+use anneal_template::{HOSTED, is_kept};
+use bytes::Bytes;
+use serde_json::Value;
+
+pub(super) use self::responses::{MarkingLookup, redact_watch};
+use self::{secret_set::SecretSet, source::SourceScanner};
+use super::Api;
+use crate::access::disclosure::Disclosure;
+
+/// Past revisions whose secrets are searched for. Each can cost one read of its parameters.
+const REVISIONS: usize = 100;
+/// Dependency edges followed for each resource of a response, even when the batch's are used up.
+const MIN_EDGES: usize = 16;
+/// Further dependency edges followed for one batch, such as a page of resources. They are visited
+/// under the state lock, and each can cost one read of attributes.
+const BATCH_EDGES: usize = 2_000;
+/// Secrets that a stream accumulates before it starts again with none, to bound its memory.
+const STREAM_SECRETS: usize = 50_000;
+
+/// Finds and masks the secrets of one stack.
+pub(crate) struct Redactor {
+    replica: Replica,
+    registry: Arc<Registry>,
+    stack: StackId,
+    /// In a cell because expression evaluation adds to it through a shared reference.
+    loaded: RefCell<Loaded>,
+}
+
+/// The secrets found so far, and the rows that were read to find them.
+#[derive(Default)]
+struct Loaded {
+    secrets: SecretSet,
+    scanner: SourceScanner,
+    blobs: HashSet<Digest>,
+    /// The stack existed when its parameters were read.
+    has_parameters: bool,
+    /// A row could not be read, so `secrets` may be incomplete.
+    has_failed: bool,
+    /// The newest visited instance whose type generates a secret.
+    newest_generator: Option<InstanceId>,
+    batch: Batch,
+}
+
+/// State that is only valid while the stack does not change.
+#[derive(Default)]
+struct Batch {
+    /// Retained revisions, newest first.
+    revisions: Vec<Revision>,
+    /// The oldest of those revisions and its time in milliseconds since 1970, unless it is the
+    /// stack's first. The secrets of earlier revisions are unknown.
+    horizon: Option<(Revision, u64)>,
+    /// Template heads of those revisions that have not been read yet.
+    unread_heads: Vec<Digest>,
+    /// Top-level resources whose nested templates were scanned.
+    scanned: HashSet<String>,
+    visited: HashSet<ResourceId>,
+    edges_left: usize,
+}
+
+/// A resource whose secrets may appear in a response.
+struct Dependency {
+    name: Text,
+    /// Current and deposed instances, with their types.
+    instances: Vec<(InstanceId, Text)>,
+}
+
+impl Api {
+    /// Returns the redactor for a response about `stack`, or `None` if the caller may see secrets.
+    pub(super) fn redactor(&self, stack: StackId, disclosure: Disclosure) -> Option<Redactor> {
+        (disclosure == Disclosure::Redacted).then(|| {
+            let redactor = Redactor {
+                replica: self.replica.clone(),
+                registry: Arc::clone(&self.registry),
+                stack,
+                loaded: RefCell::default(),
+            };
+            redactor.start_batch();
+            redactor
+        })
+    }
+}
+
+impl Redactor {
+    /// Catches up with changes to the stack and renews the edge budget. Streams call this between
+    /// batches.
+    pub(super) fn start_batch(&self) {
+        if self.loaded.borrow().secrets.len() > STREAM_SECRETS {
+            self.loaded.take();
+        }
+        let history = self.replica.read(|state| {
+            let row = state.stack(self.stack)?.row;
+            let past = state.revisions(self.stack);
+            let past = past.map(|it| (it.revision, it.row.wall_ms, it.row.head, it.row.parameters));
+            let mut history: Vec<_> = past.collect();
+            history.push((row.revision, row.revised_wall_ms, row.head, row.parameters));
+            Some(history)
+        });
+        let mut batch = Batch {
+            edges_left: BATCH_EDGES,
+            ..Batch::default()
+        };
+        for (revision, wall_ms, head, parameters) in history.iter().flatten().rev().take(REVISIONS)
+        {
+            batch.revisions.push(*revision);
+            batch.horizon = (revision.0 > 1).then_some((*revision, *wall_ms));
+            batch.unread_heads.extend(*head);
+            self.load_parameters(*parameters);
+        }
+        // If the stack was deleted in the meantime, its parameters may have been missing.
+        let exists = self.replica.read(|state| state.stack(self.stack).is_some());
+        let mut loaded = self.loaded.borrow_mut();
+        loaded.has_parameters |= history.is_some() && exists;
+        loaded.batch = batch;
+    }
+
+    /// Whether the stack's secrets are unknown, so that no free text can be shown.
+    fn is_blind(&self) -> bool {
+        let loaded = self.loaded.borrow();
+        loaded.has_failed || !loaded.has_parameters
+    }
+
+    /// Unwraps the result of a read. After a failure, all free text is masked.
+    fn checked<T, E>(&self, result: Result<T, E>) -> Option<T> {
+        self.loaded.borrow_mut().has_failed |= result.is_err();
+        result.ok()
+    }
+
+    /// Reads and decodes a blob, unless it was read before or its revision has just expired.
+    fn new_blob<T>(&self, digest: Digest, decode: fn(&[u8]) -> Result<T, Refused>) -> Option<T> {
+        if !self.loaded.borrow_mut().blobs.insert(digest) {
+            return None;
+        }
+        let reader = self.replica.rows();
+        let bytes: Bytes = self.checked(reader.newest().blob(digest))??;
+        self.checked(decode(&bytes))
+    }
+
+    /// Loads the hidden parameters and provider credentials of one revision.
+    pub(super) fn load_parameters(&self, digest: Option<Digest>) {
+        let parameters = digest.and_then(|digest| self.new_blob(digest, read_parameters));
+        for (name, mut parameter) in parameters.into_iter().flatten() {
+            if parameter.hidden && !is_kept(&name) {
+                if let Some(credentials) = parameter.value.as_object_mut() {
+                    // The choice of provider plugin is stored with the credentials, but is public.
+                    credentials.remove(HOSTED);
+                }
+                self.loaded.borrow_mut().secrets.add_value(&parameter.value);
+            }
+        }
+    }
+
+    /// Loads the secrets that could appear in text about the resource `name`.
+    pub(super) fn load_resource(&self, name: &str) {
+        self.load_nested_parameters(name);
+        let dependencies = self.replica.read(|state| {
+            let start = state.resource_named(self.stack, name)?;
+            Some(self.loaded.borrow_mut().batch.visit(state, start))
+        });
+        for dependency in dependencies.into_iter().flatten() {
+            self.load_nested_parameters(&dependency.name);
+            for (instance, type_name) in dependency.instances {
+                self.load_attributes(instance, &type_name);
+            }
+        }
+    }
+
+    /// Loads the sensitive string attributes of an instance. Lists and maps are skipped: they are
+    /// sensitive as a whole, and most of their strings are ordinary words and ids.
+    fn load_attributes(&self, instance: InstanceId, type_name: &str) {
+        let reader = self.replica.rows();
+        let attributes = self.checked(reader.newest().attributes(instance));
+        let attributes = attributes.into_iter().flatten();
+        let mut loaded = self.loaded.borrow_mut();
+        for (name, row) in attributes.filter(|(_, row)| row.sensitive) {
+            if let Ok(Value::String(secret)) = serde_json::from_slice(&row.bytes) {
+                loaded.secrets.add(&secret);
+            }
+            if is_secret_by_type(&self.registry, type_name, Some(&name)) {
+                loaded.newest_generator = loaded.newest_generator.max(Some(instance));
+            }
+        }
+    }
+
+    /// Loads the hidden parameters of the nested templates that contain the resource `name`.
+    ///
+    /// Their values are not stored separately, so they are taken from the current and past source
+    /// of the enclosing top-level resource, and from the environment's `parameter_defaults`.
+    fn load_nested_parameters(&self, name: &str) {
+        let Some((outermost, _)) = name.split_once('/') else {
+            return;
+        };
+        let heads = {
+            let batch = &mut self.loaded.borrow_mut().batch;
+            if !batch.scanned.insert(outermost.to_owned()) {
+                return;
+            }
+            std::mem::take(&mut batch.unread_heads)
+        };
+        for digest in heads {
+            if let Some(head) = self.new_blob(digest, read_head) {
+                self.checked(self.scan_head(&head));
+            }
+        }
+        for digest in self.fragments_of(outermost) {
+            if let Some(fragment) = self.new_blob(digest, read_fragment) {
+                self.checked(self.scan_fragment(&fragment));
+            }
+        }
+    }
+
+    /// Returns the source fragments of a resource in all retained revisions.
+    fn fragments_of(&self, name: &str) -> Vec<Digest> {
+        let current = self.replica.read(|state| {
+            let desired = state.declared(self.stack, name)?;
+            Some((desired.fragment, desired.revision.0))
+        });
+        let mut fragments: Vec<Digest> = current.iter().map(|(digest, _)| *digest).collect();
+        let mut changed_at = current.map_or(u64::MAX, |(_, revision)| revision);
+        let revisions = self.loaded.borrow().batch.revisions.clone();
+        let reader = self.replica.rows();
+        for revision in revisions {
+            if revision.0 > changed_at {
+                continue;
+            }
+            let key = RowKey::Past(self.stack, revision, name.into());
+            if let Some(Some(RowValue::Past(Some(row)))) = self.checked(reader.newest().get(&key)) {
+                fragments.push(row.fragment);
+                changed_at = row.revision.0;
+            }
+        }
+        fragments
+    }
+}
+
+impl Batch {
+    /// Returns `start` and its transitive dependencies, nearest first, except those that the batch
+    /// has already visited.
+    fn visit(&mut self, state: &StateMachine, start: ResourceId) -> Vec<Dependency> {
+        let mut edges_left = self.edges_left + MIN_EDGES;
+        let mut found = Vec::new();
+        let mut queue = VecDeque::from([(start, self.visited.insert(start))]);
+        while let Some((id, is_new)) = queue.pop_front() {
+            let Some(resource) = state.resource(id) else {
+                continue;
+            };
+            let instances: Vec<_> = resource
+                .current
+                .into_iter()
+                .chain(state.deposed(id))
+                .collect();
+            // An instance may still be built on resources that the template no longer refers to.
+            let built_on = instances.iter().flat_map(|it| it.row.requires.iter());
+            let built_on = built_on.filter_map(|id| Some(state.instance(*id)?.row.resource));
+            let required = state.requires(id).iter().copied().chain(built_on);
+            for next in required.take(edges_left) {
+                edges_left -= 1;
+                if self.visited.insert(next) {
+                    queue.push_back((next, true));
+                }
+            }
+            if is_new {
+                let typed = instances.iter().filter_map(|instance| {
+                    let (type_name, _) = state.definition(instance.row.definition)?;
+                    Some((instance.id, type_name.clone()))
+                });
+                found.push(Dependency {
+                    name: resource.name.clone(),
+                    instances: typed.collect(),
+                });
+            }
+        }
+        self.edges_left = self.edges_left.min(edges_left);
+        found
+    }
+}

@@ -1,0 +1,288 @@
+//! Redacts resources, events, explanations and outputs.
+
+use anneal_planner::submit::values::is_secret_by_type;
+use anneal_proto::v1::{self, watch_reply::Reply};
+use anneal_provider::shown_id;
+use anneal_statemachine::id::{InstanceId, StackId};
+use anneal_template::{Known, Lookup};
+use futures_util::{Stream, StreamExt as _};
+use serde_json::{Map, Value};
+use tonic::Status;
+
+use super::Redactor;
+use crate::{
+    access::disclosure::Disclosure,
+    service::{Api, mask::MASK, resource::is_secret_id},
+};
+
+/// Kinds of events whose text does not quote an error, an id or a user. Any other kind is assumed to.
+const ROUTINE_EVENTS: [&str; 19] = [
+    "at_hook",
+    "begun",
+    "cancelled",
+    "checking",
+    "converged",
+    "created",
+    "deleted",
+    "deleting",
+    "found",
+    "halted",
+    "hook_cleared",
+    "instance_deleted",
+    "paused",
+    "resumed",
+    "revised",
+    "snapshot_taken",
+    "stuck",
+    "unchanged",
+    "updated",
+];
+
+/// The text before and after a physical id in the messages that the state machine stores. An empty
+/// string is the start or end of the message.
+///
+/// Provider messages are masked before they are stored, but these are not, and they outlive the
+/// secret that the id was made from. The id is therefore always masked.
+const QUOTED_IDS: [(&str, &str); 6] = [
+    ("its id ", " is held by instance "),
+    ("physical id ", " is held by another instance"),
+    (" has an object already: ", ""),
+    ("it is there as ", ""),
+    ("a late report told of ", ""),
+    ("", " is to be taken over"),
+];
+
+/// The secret attribute of a software deployment. Its keys are server ids, which are public.
+const DEPLOYMENTS: &str = "deployments";
+
+fn mask_quoted_ids(text: &mut String) {
+    for (before, after) in QUOTED_IDS {
+        if let Some(start) = text.find(before).map(|at| at + before.len())
+            && let Some(length) = text[start..].rfind(after)
+        {
+            text.replace_range(start..start + length, MASK);
+        }
+    }
+}
+
+impl Redactor {
+    /// Masks the loaded secrets in free text.
+    pub(in crate::service) fn text(&self, text: &mut String) {
+        if self.is_blind() && !text.is_empty() {
+            MASK.clone_into(text);
+        }
+        self.loaded.borrow().secrets.scrub(text);
+    }
+
+    /// Masks the loaded secrets in a value, and returns whether there was any.
+    pub(in crate::service) fn value(&self, value: &mut Value) -> bool {
+        if self.is_blind() {
+            *value = MASK.into();
+            return true;
+        }
+        self.loaded.borrow().secrets.scrub_value(value)
+    }
+
+    /// As [`Self::value`], for JSON text.
+    fn json(&self, json: &mut String) -> bool {
+        let Ok(mut value) = serde_json::from_str(json) else {
+            self.text(json);
+            return false;
+        };
+        let has_secret = self.value(&mut value);
+        if has_secret {
+            *json = value.to_string();
+        }
+        has_secret
+    }
+
+    fn message(&self, text: &mut String) {
+        mask_quoted_ids(text);
+        self.text(text);
+    }
+
+    /// Masks the physical id of `instance` if it contains a secret, or if the instance is gone and
+    /// that can no longer be determined.
+    pub(in crate::service) fn physical_id(&self, instance: InstanceId, id: &mut String) {
+        if id.is_empty() {
+            return;
+        }
+        let is_marked = self.replica.read_then(
+            |state| state.instance(instance).is_some(),
+            |exists, rows| !exists || is_secret_id(rows, instance, id).unwrap_or(true),
+        );
+        if is_marked || self.is_blind() || self.loaded.borrow().secrets.occurs_in(id) {
+            MASK.clone_into(id);
+        }
+    }
+
+    pub(in crate::service) fn resource(&self, resource: &mut v1::Resource) {
+        self.load_resource(&resource.name);
+        if !resource.failed.is_empty() {
+            self.load_resource(&resource.failed);
+        }
+        self.physical_id(InstanceId(resource.instance), &mut resource.physical_id);
+        self.message(&mut resource.reason);
+        self.message(&mut resource.failure);
+        self.json(&mut resource.properties_json);
+        for deposed in &mut resource.deposed {
+            self.physical_id(InstanceId(deposed.instance), &mut deposed.physical_id);
+            self.message(&mut deposed.reason);
+        }
+        for attribute in &mut resource.attributes {
+            self.attribute(&resource.r#type, attribute);
+        }
+    }
+
+    fn attribute(&self, type_name: &str, attribute: &mut v1::Attribute) {
+        let lists_servers = attribute.name == DEPLOYMENTS
+            && is_secret_by_type(&self.registry, type_name, Some(DEPLOYMENTS));
+        if lists_servers && let Ok(Value::Object(servers)) = serde_json::from_str(&attribute.json) {
+            let emptied = servers.into_iter().map(|(id, _)| (id, Map::new().into()));
+            attribute.json = Value::Object(emptied.collect()).to_string();
+            self.json(&mut attribute.json);
+        } else if attribute.sensitive || self.json(&mut attribute.json) {
+            attribute.json = Value::from(MASK).to_string();
+        } else {
+            return;
+        }
+        (attribute.sensitive, attribute.hidden) = (true, true);
+    }
+
+    pub(in crate::service) fn event(&self, event: &mut v1::Event) {
+        let is_routine = ROUTINE_EVENTS.contains(&event.kind.as_str());
+        match is_routine && event.physical_id.is_empty() {
+            true => self.load_nested_parameters(&event.resource),
+            false => self.load_resource(&event.resource),
+        }
+        let horizon = self.loaded.borrow().batch.horizon;
+        let is_too_old = horizon.is_some_and(|(revision, _)| event.revision < revision.0);
+        match is_routine {
+            true => _ = self.loaded.borrow().secrets.scrub(&mut event.text),
+            false if is_too_old => MASK.clone_into(&mut event.text),
+            false => self.message(&mut event.text),
+        }
+        if event.physical_id.is_empty() {
+            return;
+        }
+        // Sensitivity is only recorded for the id that the instance has now.
+        let instance = InstanceId(event.instance);
+        let is_current = self.replica.read(|state| {
+            let id = state
+                .instance(instance)
+                .and_then(|it| it.row.physical_id.as_deref());
+            id.is_some_and(|id| shown_id(id) == event.physical_id)
+        });
+        match is_current {
+            true => self.physical_id(instance, &mut event.physical_id),
+            false => MASK.clone_into(&mut event.physical_id),
+        }
+    }
+
+    /// Redacts the explanation of `resource`, or of the stack if the name is empty.
+    pub(in crate::service) fn explanation(&self, resource: &str, reply: &mut v1::ExplainReply) {
+        self.load_resource(resource);
+        reply.blockers.iter().for_each(|it| self.load_resource(it));
+        reply.reasons.iter_mut().for_each(|it| self.message(it));
+    }
+
+    /// Redacts the definition of a group member, which is template source with evaluated functions.
+    pub(in crate::service) fn group_member(&self, member: &mut v1::Output) {
+        if let Ok(mut definition) = serde_json::from_str(&member.json)
+            && self.source(&mut definition, "")
+        {
+            member.json = definition.to_string();
+            (member.sensitive, member.hidden) = (true, true);
+        }
+    }
+}
+
+/// Marks attributes that contain a secret as sensitive even if their provider did not, so that
+/// outputs computed from them are masked.
+pub(in crate::service) struct MarkingLookup<'a> {
+    pub(in crate::service) redactor: Option<&'a Redactor>,
+    pub(in crate::service) values: &'a dyn Lookup,
+}
+
+impl MarkingLookup<'_> {
+    fn marked(&self, resource: &str, mut known: Known) -> Known {
+        if let Some(redactor) = self.redactor.filter(|_| !known.sensitive) {
+            redactor.load_resource(resource);
+            known.sensitive = redactor.value(&mut known.value.clone());
+        }
+        known
+    }
+}
+
+impl Lookup for MarkingLookup<'_> {
+    fn stack_id(&self) -> Option<String> {
+        self.values.stack_id()
+    }
+
+    fn reference_id(&self, resource: &str) -> Option<Known> {
+        Some(self.marked(resource, self.values.reference_id(resource)?))
+    }
+
+    fn attribute(&self, resource: &str, attribute: &str) -> Option<Known> {
+        Some(self.marked(resource, self.values.attribute(resource, attribute)?))
+    }
+}
+
+/// Redacts the events of a watch stream. The events of one log entry form a batch.
+pub(in crate::service) fn redact_watch(
+    api: Api,
+    disclosure: Disclosure,
+    replies: impl Stream<Item = Result<v1::WatchReply, Status>>,
+) -> impl Stream<Item = Result<v1::WatchReply, Status>> {
+    let mut redactor: Option<Redactor> = None;
+    let mut index = 0;
+    replies.map(move |mut reply| {
+        if let Ok(v1::WatchReply {
+            reply: Some(Reply::Event(event)),
+            ..
+        }) = &mut reply
+        {
+            let stack = StackId(event.stack_id);
+            match redactor.as_ref().filter(|it| it.stack == stack) {
+                Some(current) if event.index != index => current.start_batch(),
+                Some(_) => {}
+                None => redactor = api.redactor(stack, disclosure),
+            }
+            index = event.index;
+            if let Some(redactor) = &redactor {
+                redactor.event(event);
+            }
+        }
+        reply
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use anneal_statemachine::outcome::Rejection;
+
+    use super::*;
+
+    #[test]
+    fn ids_in_stored_messages_are_masked() {
+        let held = Rejection::PhysicalIdHeld {
+            physical_id: "s3cret".into(),
+        };
+        let has_object = Rejection::HasObject {
+            name: "db".into(),
+            physical_id: "s3cret".into(),
+        };
+        for mut text in [
+            held.to_string(),
+            has_object.to_string(),
+            "failed after 3 attempts: its id s3cret is held by instance 4".to_owned(),
+            "a person says: it is there as s3cret".to_owned(),
+            "a late report told of s3cret".to_owned(),
+            "s3cret is to be taken over".to_owned(),
+        ] {
+            let expected = text.replace("s3cret", MASK);
+            mask_quoted_ids(&mut text);
+            assert_eq!(text, expected);
+        }
+    }
+}

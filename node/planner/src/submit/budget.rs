@@ -1,0 +1,87 @@
+//! Runs compilations and evaluations within their budget of steps and memory.
+
+use std::sync::Arc;
+
+use anneal_proto::v1;
+use anneal_template::{Budget, Limits};
+use tokio::{
+    runtime::{Handle, RuntimeFlavor},
+    task::block_in_place,
+};
+
+use super::{
+    memory::Claim,
+    prepare::Compiler,
+    refusal::{Invalid, Refused},
+};
+
+/// Steps of an evaluation that may run on an async worker thread: a few milliseconds.
+const INLINE_STEPS: u64 = 50_000;
+
+impl Compiler {
+    /// Returns a compiler that takes its memory from `claim`.
+    pub(crate) fn within(&self, claim: &Claim) -> Self {
+        let limits = Limits {
+            memory: claim.allowance(),
+            ..Limits::clone(&self.limits)
+        };
+        Self {
+            limits: Arc::new(limits),
+            ..self.clone()
+        }
+    }
+
+    /// Runs a part of a job on a separate budget, so that the job can continue if that part
+    /// exhausts it.
+    pub(crate) fn on_separate_budget<T>(
+        &self,
+        part: impl FnOnce() -> Result<T, Refused>,
+    ) -> Result<T, Refused> {
+        within_budget(&Budget::child(&self.limits), part)
+    }
+}
+
+/// Runs the evaluations of one read request on one budget, from async code.
+///
+/// Nearly all of them are short. A long one is started again after the runtime has moved its other
+/// tasks to another thread, so that it cannot delay heartbeats.
+pub fn evaluate_for_read<T>(job: impl Fn() -> T) -> T {
+    let inline = Budget::new(&Limits {
+        steps: INLINE_STEPS,
+        ..Limits::default()
+    });
+    let result = inline.run(&job);
+    if inline.exhausted().is_none() {
+        return result;
+    }
+    let in_full = || Budget::new(&Limits::default()).run(job);
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => block_in_place(in_full),
+        _ => in_full(),
+    }
+}
+
+/// Runs `job`, and discards its result if the budget ran out: some code treats a failed evaluation
+/// as an unknown value, and would return an incomplete result.
+pub(crate) fn within_budget<T>(
+    budget: &Budget,
+    job: impl FnOnce() -> Result<T, Refused>,
+) -> Result<T, Refused> {
+    let result = budget.run(job);
+    let Some(exhausted) = budget.exhausted() else {
+        return result;
+    };
+    let message = exhausted.to_string();
+    match result {
+        // The compiler's own report includes the position.
+        Err(Refused::Invalid(invalid)) => Err(invalid.into()),
+        _ => Err(Refused::Invalid(Invalid {
+            problems: vec![v1::Problem {
+                severity: "error".to_owned(),
+                message,
+                ..Default::default()
+            }],
+            total: 1,
+        })),
+    }
+}

@@ -1,0 +1,197 @@
+//! Reads the state of a group's members from the replica: their health, whether the group is
+//! changing, and when it last changed. Holds the state lock for one page at a time.
+
+use std::collections::BTreeMap;
+
+use anneal_statemachine::{
+    StateMachine,
+    event::EventKind,
+    id::{Revision, StackId, Text},
+    row::{Action, Observed, ReportedDrift},
+    view::Phase,
+};
+use anneal_store::replica::Replica;
+use anneal_template::MemberHealth;
+
+use super::{
+    reading::{PAGE, Stored as _},
+    receive::is_by_cluster,
+    refusal::Refused,
+    scaling::{Activity, MemberChange},
+};
+
+/// Maximum number of events read in one search for the end of a change. Otherwise, each signal to a
+/// stack that never converges would read the whole history.
+const MAX_SCANNED_EVENTS: usize = 20_000;
+
+/// Returns the member of `group` that is or contains `resource`. The group's internal resources,
+/// such as `GROUP//pause1`, belong to no member.
+fn member_of<'n>(group: &str, resource: &'n str) -> Option<&'n str> {
+    let within = resource.strip_prefix(group)?.strip_prefix('/')?;
+    within.split('/').next().filter(|name| !name.is_empty())
+}
+
+/// Visits the name of each resource inside `group`, whether declared or awaiting deletion.
+fn each_inside(
+    replica: &Replica,
+    stack: StackId,
+    group: &str,
+    mut visit: impl FnMut(&StateMachine, &Text),
+) {
+    let prefix = Text::from(format!("{group}/"));
+    let mut cursor = Some(prefix.clone());
+    while let Some(after) = cursor {
+        cursor = replica.read(|state| {
+            let names = state.declared_after(stack, Some(&after)).take(PAGE);
+            let mut last = None;
+            for (name, _) in names.take_while(|(name, _)| name.starts_with(&*prefix)) {
+                visit(state, name);
+                last = Some(name);
+            }
+            last.cloned()
+        });
+    }
+}
+
+/// Returns the health of each member of `group`: that of its least healthy resource.
+pub(super) fn health(
+    replica: &Replica,
+    stack: StackId,
+    group: &str,
+) -> BTreeMap<String, MemberHealth> {
+    let mut members = BTreeMap::new();
+    each_inside(replica, stack, group, |state, name| {
+        let declared = state.declared(stack, name);
+        if declared.is_some_and(|desired| desired.definition.is_some())
+            && let Some(member) = member_of(group, name)
+        {
+            let health = resource_health(state, stack, name);
+            let worst = members.entry(member.to_owned()).or_insert(health);
+            *worst = health.min(*worst);
+        }
+    });
+    members
+}
+
+fn resource_health(state: &StateMachine, stack: StackId, name: &str) -> MemberHealth {
+    let id = state.resource_named(stack, name);
+    let Some(resource) = id.and_then(|id| state.resource(id)) else {
+        return MemberHealth::Incomplete;
+    };
+    // A resource between two attempts counts as failed, so that a preview and the update agree.
+    let has_failed =
+        resource.attempts > 0 || matches!(resource.phase, Some(Phase::Failed | Phase::OnHold));
+    let current = resource.current.filter(|current| current.wanted);
+    let object = current.map(|current| current.row).filter(|row| {
+        let awaits = row.awaits.as_deref();
+        let is_starting = awaits.is_some_and(|awaits| awaits.action == Action::Create);
+        let exists = match row.observed {
+            Observed::Present { .. } => true,
+            Observed::Unknown => row.physical_id.is_some(),
+            Observed::Absent => false,
+        };
+        exists && !is_starting
+    });
+    let Some(row) = object else {
+        return match has_failed {
+            true => MemberHealth::Broken,
+            false => MemberHealth::Incomplete,
+        };
+    };
+    let is_faulty = has_failed || row.observed == Observed::Present { healthy: false };
+    match row.drift {
+        Some(ReportedDrift::Marked | ReportedDrift::Replaced | ReportedDrift::Vanished) => {
+            MemberHealth::Broken
+        }
+        Some(ReportedDrift::Unhealthy) => MemberHealth::Failing,
+        Some(ReportedDrift::Changed) | None if is_faulty => MemberHealth::Failing,
+        Some(ReportedDrift::Changed) | None => MemberHealth::Healthy,
+    }
+}
+
+/// The [`Activity`] of a stack's groups. It comes from replicated state and events alone, so every
+/// leader judges a signal the same way.
+pub(crate) struct StackActivity<'a> {
+    pub(crate) replica: &'a Replica,
+    pub(crate) stack: StackId,
+    /// The stack's newest revision.
+    pub(crate) revision: Revision,
+}
+
+impl Activity for StackActivity<'_> {
+    fn is_changing(&self, group: &str) -> bool {
+        let mut has_work = false;
+        each_inside(self.replica, self.stack, group, |state, name| {
+            let id = state.resource_named(self.stack, name);
+            let phase = id.and_then(|id| state.glance(id)?.phase);
+            has_work |= matches!(
+                phase,
+                Some(Phase::Waiting | Phase::Ready | Phase::InFlight | Phase::Unwanted)
+            );
+        });
+        let can_move = |state: &StateMachine| Some(state.stack(self.stack)?.can_move);
+        has_work && self.replica.read(can_move) == Some(true)
+    }
+
+    /// An ignored signal is evaluated again after each later event, and must be ignored again. The
+    /// reason can disappear when an update renames the group or the policy, or when old events
+    /// expire, so signals from before either point are outdated.
+    fn outdated_before_ms(&self) -> Result<u64, Refused> {
+        let oldest = self
+            .replica
+            .rows()
+            .newest()
+            .events(Some(self.stack), (0, 0), 1);
+        let oldest = oldest.map_err(Refused::storage)?;
+        let history_from_ms = oldest.first().map_or(0, |event| event.wall_ms);
+        for revision in (1..=self.revision.0).rev().map(Revision) {
+            let Some(row) = self.replica.revision(self.stack, revision)? else {
+                break;
+            };
+            if !row.by.as_deref().is_some_and(is_by_cluster) {
+                return Ok(row.wall_ms.max(history_from_ms));
+            }
+        }
+        Ok(history_from_ms)
+    }
+
+    fn last_change(
+        &self,
+        group: &str,
+        index: u64,
+        revision: u64,
+    ) -> Result<Option<MemberChange>, Refused> {
+        let rows = self.replica.rows();
+        let mut after = (index, u32::MAX);
+        let mut last: Option<MemberChange> = None;
+        for _ in 0..MAX_SCANNED_EVENTS / PAGE {
+            let page = rows.newest().events(Some(self.stack), after, PAGE);
+            let page = page.map_err(Refused::storage)?;
+            for event in page.iter().filter(|event| event.revision.0 >= revision) {
+                let resource = event.resource.as_ref();
+                let is_member = resource.is_some_and(|(_, name)| member_of(group, name).is_some());
+                let failed = match event.kind {
+                    EventKind::Converged => return Ok(last),
+                    EventKind::Halted | EventKind::Cancelled => false,
+                    _ if !is_member => continue,
+                    EventKind::Failed | EventKind::OnHold => true,
+                    EventKind::Created
+                    | EventKind::Updated
+                    | EventKind::InstanceDeleted
+                    | EventKind::Forgotten => false,
+                    _ => continue,
+                };
+                last = Some(MemberChange {
+                    index: event.index,
+                    wall_ms: event.wall_ms,
+                    failed: failed || last.is_some_and(|earlier| earlier.failed),
+                });
+            }
+            match page.last() {
+                Some(event) => after = (event.index, event.ordinal),
+                None => break,
+            }
+        }
+        Ok(last)
+    }
+}

@@ -1,0 +1,279 @@
+//! Decides which signals to scaling policies take effect, and computes the new group sizes with
+//! Heat's arithmetic. Recompiling the stack is up to the caller.
+//!
+//! An ignored signal creates no revision, so the signal is evaluated again with each later one. The
+//! rules must therefore never accept a signal that they have ignored before.
+
+use std::collections::BTreeMap;
+
+use anneal_statemachine::{id::Text, row::SignalRow, view::Phase};
+use anneal_store::replica::Replica;
+use anneal_template::{
+    LastScaling, Lookup, ParameterValue, ParameterValues, SCALED, SCALING_POLICY, Scale, evaluate,
+};
+use serde_json::{Map, Value, json};
+
+use super::{
+    reading::{StackNow, Stored as _},
+    refusal::Refused,
+};
+
+/// A scaling policy and the signals that it has received.
+pub(crate) struct Policy {
+    name: Text,
+    group: Text,
+    properties: Map<String, Value>,
+    signals: Vec<SignalRow>,
+}
+
+/// Reads the resource `name`, if it is a policy that can act on signals now.
+pub(crate) fn policy(
+    replica: &Replica,
+    now: &StackNow,
+    name: &Text,
+    lookup: &dyn Lookup,
+    values: &ParameterValues,
+) -> Result<Option<Policy>, Refused> {
+    let found = replica.read(|state| {
+        let resource = state.resource(state.resource_named(now.id, name)?)?;
+        let current = resource.current?;
+        let is_policy = **state.definition(current.row.definition)?.0 == *SCALING_POLICY;
+        // A policy waits for its group. A failed member must not stop it from shrinking the group.
+        let is_blocked = resource.unsettled > 0 && !state.stack(now.id)?.can_move;
+        let can_act = resource.phase == Some(Phase::Settled) || is_blocked;
+        (is_policy && can_act).then_some((current.id, current.row.definition))
+    });
+    let Some((instance, definition)) = found else {
+        return Ok(None);
+    };
+    let definition = replica.definition(definition)?;
+    let mut referred = definition.references.iter().map(|it| &it.resource);
+    let group = referred.find(|name| Scale::of(values, name).is_some());
+    // A blocked policy can refer to a value that does not exist at the moment.
+    let (Some(group), Ok(evaluated)) = (group, evaluate(&definition.body, lookup)) else {
+        return Ok(None);
+    };
+    let signals = replica.rows().newest().signals(instance);
+    let signals = signals.map_err(Refused::storage)?.into_iter();
+    Ok(Some(Policy {
+        name: name.clone(),
+        group: group.clone(),
+        properties: evaluated.properties,
+        signals: signals.map(|(_, signal)| signal).collect(),
+    }))
+}
+
+/// The end of a series of changes to a group's members.
+#[derive(Clone, Copy)]
+pub(crate) struct MemberChange {
+    /// The log index of the last change.
+    pub(super) index: u64,
+    /// The time of the last change, in milliseconds since 1970.
+    pub(super) wall_ms: u64,
+    /// Whether any of the changes failed.
+    pub(super) failed: bool,
+}
+
+/// The ongoing and past changes to the members of a stack's groups.
+pub(crate) trait Activity {
+    /// Whether members of `group` are being created, updated or deleted.
+    fn is_changing(&self, group: &str) -> bool;
+
+    /// Returns the time before which all signals are outdated, in milliseconds since 1970.
+    fn outdated_before_ms(&self) -> Result<u64, Refused>;
+
+    /// Returns the last change to a member between log index `index` and the stack's next
+    /// convergence. Events before `revision` do not count.
+    fn last_change(
+        &self,
+        group: &str,
+        index: u64,
+        revision: u64,
+    ) -> Result<Option<MemberChange>, Refused>;
+}
+
+/// The effect of the signals that were accepted.
+pub(crate) struct Accepted {
+    /// The policies that received them.
+    pub(crate) policies: Vec<Text>,
+    /// The parameter values with the new sizes.
+    pub(crate) scaled: ParameterValues,
+    /// The parameter values with the signals recorded as processed, but the old sizes.
+    pub(crate) processed: ParameterValues,
+}
+
+type Signal<'p> = (&'p Policy, &'p SignalRow);
+
+/// Applies the unprocessed signals of `policies`, for the revision `revision`. Returns `None` if no
+/// signal is accepted.
+pub(crate) fn accept(
+    policies: &[Policy],
+    values: &ParameterValues,
+    activity: &dyn Activity,
+    revision: u64,
+) -> Result<Option<Accepted>, Refused> {
+    let mut processed = values.clone();
+    let mut by_group: BTreeMap<&str, Vec<Signal<'_>>> = BTreeMap::new();
+    for policy in policies {
+        let signals = take_unprocessed(policy, &mut processed);
+        by_group.entry(&policy.group).or_default().extend(signals);
+    }
+    let mut scaled = processed.clone();
+    let mut accepted = Vec::new();
+    for (group, mut signals) in by_group {
+        let Some(scale) = Scale::of(values, group) else {
+            continue;
+        };
+        if signals.is_empty() || activity.is_changing(group) {
+            continue;
+        }
+        let cutoff_ms = activity.outdated_before_ms()?;
+        signals.retain(|(_, row)| row.wall_ms >= cutoff_ms);
+        signals.sort_by_key(|(_, row)| row.index);
+        let mut gate = Gate::new(group, scale, values, activity)?;
+        for (policy, row) in signals {
+            if !gate.admits(policy, row)? {
+                continue;
+            }
+            accepted.push(policy.name.clone());
+            let size = adjusted(scale.size, &policy.properties);
+            let size = size.max(scale.min).min(scale.max);
+            if size != scale.size {
+                let scaled_ms = Some(row.wall_ms);
+                Scale {
+                    size,
+                    scaled_ms,
+                    ..scale
+                }
+                .put(&mut scaled, group);
+                record(policies, (policy, row), revision).put(&mut scaled, group);
+                // The remaining signals arrived before this resize could end.
+                break;
+            }
+        }
+    }
+    accepted.sort();
+    accepted.dedup();
+    Ok((!accepted.is_empty()).then_some(Accepted {
+        policies: accepted,
+        scaled,
+        processed,
+    }))
+}
+
+/// Returns the signals that `values` does not record as processed, and records them.
+fn take_unprocessed<'p>(policy: &'p Policy, values: &mut ParameterValues) -> Vec<Signal<'p>> {
+    let key = format!("{SCALED}{}", policy.name);
+    let through = values.get(&key).and_then(|last| last.value.as_u64());
+    let new = policy.signals.iter();
+    let new = new.filter(|row| row.index > through.unwrap_or(0));
+    if let Some(last) = new.clone().map(|row| row.index).max() {
+        let value = ParameterValue {
+            value: json!(last),
+            hidden: true,
+            given: false,
+        };
+        values.insert(key, value);
+    }
+    new.map(|row| (policy, row)).collect()
+}
+
+fn record(policies: &[Policy], (signalled, row): Signal<'_>, revision: u64) -> LastScaling {
+    let cooldowns = policies
+        .iter()
+        .filter(|policy| policy.group == signalled.group)
+        .filter_map(|it| Some((it.name.to_string(), number(&it.properties, "cooldown")?)));
+    LastScaling {
+        policy: signalled.name.to_string(),
+        index: row.index,
+        revision,
+        policy_cooldowns: cooldowns.collect(),
+        ..LastScaling::default()
+    }
+}
+
+/// Rejects the signals to a group that arrived during a change of its members or in a cooldown.
+struct Gate<'a> {
+    group: &'a str,
+    activity: &'a dyn Activity,
+    /// `None` if no policy has resized the group, or an older release did not record the resize.
+    last: Option<LastScaling>,
+    /// The start of the cooldown. As in Heat, a resize that failed starts none.
+    cooldown_from_ms: Option<u64>,
+    /// The log index up to which signals are known to be outdated by a later change.
+    changed_at: u64,
+}
+
+impl<'a> Gate<'a> {
+    fn new(
+        group: &'a str,
+        scale: Scale,
+        values: &ParameterValues,
+        activity: &'a dyn Activity,
+    ) -> Result<Self, Refused> {
+        let last = LastScaling::of(values, group);
+        let end = match &last {
+            Some(last) => activity.last_change(group, last.index, last.revision)?,
+            None => None,
+        };
+        Ok(Self {
+            group,
+            activity,
+            last,
+            cooldown_from_ms: match end {
+                Some(end) => (!end.failed).then_some(end.wall_ms),
+                None => scale.scaled_ms,
+            },
+            changed_at: end.map_or(0, |end| end.index),
+        })
+    }
+
+    fn admits(&mut self, policy: &Policy, signal: &SignalRow) -> Result<bool, Refused> {
+        let seconds = match &self.last {
+            Some(last) => last.cooldown_of(&policy.name),
+            None => number(&policy.properties, "cooldown").unwrap_or(0.0),
+        };
+        let is_cooling = |from_ms| (signal.wall_ms.saturating_sub(from_ms) as f64) < seconds * 1e3;
+        if signal.index <= self.changed_at || self.cooldown_from_ms.is_some_and(is_cooling) {
+            return Ok(false);
+        }
+        // A stack update also changes members, and outdates the signals sent before its end.
+        let change = self.activity.last_change(self.group, signal.index, 0)?;
+        if let Some(change) = change {
+            self.changed_at = change.index;
+        }
+        Ok(change.is_none())
+    }
+}
+
+fn number(said: &Map<String, Value>, name: &str) -> Option<f64> {
+    said.get(name)?.as_f64()
+}
+
+/// The size that a policy makes of this one, whatever the group's bounds.
+fn adjusted(size: u64, said: &Map<String, Value>) -> u64 {
+    let adjustment = number(said, "scaling_adjustment").unwrap_or(0.0);
+    let whole = |number: f64| number as i64;
+    let size = i64::try_from(size).unwrap_or(i64::MAX);
+    let new = match said.get("adjustment_type").and_then(Value::as_str) {
+        Some("exact_capacity" | "ExactCapacity") => whole(adjustment),
+        Some("percent_change_in_capacity" | "PercentChangeInCapacity") => {
+            let delta = size as f64 * adjustment / 100.0;
+            // Less than one is one; of more, what is whole.
+            let delta = match delta.abs() < 1.0 {
+                true => whole(delta.signum() * delta.abs().ceil()),
+                false => whole(delta.trunc()),
+            };
+            let least = number(said, "min_adjustment_step").map_or(0, whole);
+            size + match delta.abs() < least {
+                true => delta.signum() * least,
+                false => delta,
+            }
+        }
+        _ => size.saturating_add(whole(adjustment)),
+    };
+    u64::try_from(new).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,82 @@
+//! Runs compilations and other long jobs on blocking threads: in turn, within a budget, and only
+//! while their caller waits for the result.
+
+use anneal_store::replica::Replica;
+use anneal_template::Budget;
+
+use super::{Submitter, lanes::Lane};
+use crate::submit::{
+    budget::within_budget, memory::Claim, prepare::Compiler, receive::Received, refusal::Refused,
+};
+
+impl Submitter {
+    /// Runs a job that the cluster starts by itself, on a budget of its own.
+    pub(crate) async fn work<T: Send + 'static>(
+        &self,
+        job: impl FnOnce(&Compiler, &Replica) -> Result<T, Refused> + Send + 'static,
+    ) -> Result<T, Refused> {
+        self.run(Lane::Cluster, self.memory.claim(), job).await
+    }
+
+    /// Runs a job for a request in `namespace`, on a budget of its own.
+    pub async fn work_in<T: Send + 'static>(
+        &self,
+        namespace: &str,
+        job: impl FnOnce(&Compiler, &Replica) -> Result<T, Refused> + Send + 'static,
+    ) -> Result<T, Refused> {
+        let claim = self.memory.claim();
+        claim.belongs_to(namespace);
+        let lane = Lane::Namespace(namespace.to_owned());
+        self.run(lane, claim, job).await
+    }
+
+    /// Runs a job for a submission. All jobs of one submission share its budget and its memory.
+    pub(crate) async fn work_on<T: Send + 'static>(
+        &self,
+        received: &Received,
+        job: impl FnOnce(&Compiler, &Replica) -> Result<T, Refused> + Send + 'static,
+    ) -> Result<T, Refused> {
+        let lane = Lane::Namespace(received.header.namespace.clone());
+        self.run(lane, received.memory.clone(), job).await
+    }
+
+    async fn run<T: Send + 'static>(
+        &self,
+        lane: Lane,
+        claim: Claim,
+        job: impl FnOnce(&Compiler, &Replica) -> Result<T, Refused> + Send + 'static,
+    ) -> Result<T, Refused> {
+        let turn = self.lanes.turn(lane).await;
+        let turn = turn.map_err(|_| Refused::Internal("this member is stopping".to_owned()))?;
+        claim.reserve().await?;
+        let (compiler, replica) = (self.compiler().within(&claim), self.replica.clone());
+        let budget = claim.budget(&compiler.limits);
+        let mut cancel = CancelOnDrop(Some(budget.clone()));
+        let worked = tokio::task::spawn_blocking(move || {
+            // A cancelled job keeps its turn and its memory until it has really ended.
+            let _turn = turn;
+            let result = within_budget(&budget, || job(&compiler, &replica));
+            // The compiler only reports where memory ran out. The claim knows whether to retry.
+            claim.check().and(result)
+        });
+        let worked = worked.await;
+        cancel.0 = None;
+        worked.map_err(|error| {
+            Refused::Internal(format!(
+                "internal error while compiling the submission: {error}"
+            ))
+        })?
+    }
+}
+
+/// Cancels a job when the future that waits for it is dropped, because its client has disconnected
+/// or the leadership has ended.
+struct CancelOnDrop(Option<Budget>);
+
+impl Drop for CancelOnDrop {
+    fn drop(&mut self) {
+        if let Some(budget) = &self.0 {
+            budget.cancel();
+        }
+    }
+}

@@ -1,0 +1,20 @@
+//! Builds the request that reads an existing object by its id, for `external_id` and import previews.
+
+use anneal_provider::{ActionKind, Aim, Prior, ReadRequest, Values};
+
+/// The question what is there.
+pub fn question<'a>(
+    type_name: &'a str,
+    id: &'a str,
+    properties: &'a Values,
+    before: Prior<'a>,
+) -> ReadRequest<'a> {
+    ReadRequest {
+        type_name,
+        prior: Prior {
+            physical_id: Some(id),
+            ..before
+        },
+        aim: Some(Aim::new(ActionKind::Update, Some(properties))),
+    }
+}

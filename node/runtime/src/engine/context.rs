@@ -1,0 +1,43 @@
+//! The configuration and shared state that the runtime receives from its member.
+
+use std::{path::PathBuf, sync::Arc};
+
+use anneal_provider::Registry;
+use anneal_store::replica::Replica;
+use tokio::sync::{SetOnce, watch};
+use tokio_util::sync::CancellationToken;
+
+use crate::{dispatch::HistoryLimits, execute::ReplacedAlong, host::Host, lease::LeaseSettings};
+
+/// Everything that a member's dispatcher and engines, including those of workers, need from it.
+#[derive(Clone)]
+pub struct Context {
+    /// The member's replica.
+    pub replica: Replica,
+    /// The providers of the member's own engine.
+    pub providers: Registry,
+    /// The machine that the member runs on.
+    pub host: Host,
+    /// The member's advertised HOST:PORT; empty without a listener.
+    pub address: String,
+    /// The member's data directory.
+    pub data_dir: PathBuf,
+    /// The base URL to which resources send signals.
+    pub signal_url: Arc<str>,
+    /// The number of concurrent actions. With 0, the member has no engine of its own.
+    pub capacity: u32,
+    /// The labels of the member's own engine.
+    pub labels: Vec<(String, String)>,
+    /// Heartbeat and lease durations.
+    pub leases: LeaseSettings,
+    /// Retention limits that the dispatcher enforces.
+    pub history: HistoryLimits,
+    /// If present, the dispatcher assigns no work until this cell is set.
+    pub assigns_after: Option<Arc<SetOnce<()>>>,
+    /// Finds the dependents that a replacement affects.
+    pub replaced_along: ReplacedAlong,
+    /// Becomes true when the member stops accepting new work.
+    pub draining: watch::Receiver<bool>,
+    /// Cancelled when the member shuts down.
+    pub stop: CancellationToken,
+}

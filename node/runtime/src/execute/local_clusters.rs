@@ -1,0 +1,76 @@
+//! Records which clusters have a data directory on this host.
+//!
+//! An ownership tag names a cluster, but not whether that cluster still exists. A running process
+//! proves nothing either, because a cluster with local state runs only during a command. So a
+//! cluster counts as live while its data directory exists.
+
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+use anneal_store::cluster_id::went_on;
+use serde::{Deserialize, Serialize};
+
+/// The directory of the records within the host directory: one file for each data directory.
+const RECORDS: &str = "clusters";
+
+#[derive(Serialize, Deserialize)]
+struct Record {
+    cluster_id: String,
+    data_dir: PathBuf,
+}
+
+impl Record {
+    /// An unreadable data directory may well exist.
+    fn is_live(&self) -> bool {
+        fs::exists(self.data_dir.join("VERSION")).unwrap_or(true)
+    }
+}
+
+/// Records that `data_dir` belongs to this cluster, and removes the records of deleted directories.
+pub(crate) fn register(host_dir: &Path, cluster_id: &str, data_dir: &Path) {
+    for (path, _) in records(host_dir).filter(|(_, record)| !record.is_live()) {
+        // A stale record is harmless, and the next start tries again.
+        let _ = fs::remove_file(path);
+    }
+    if let Err(error) = write(host_dir, cluster_id, data_dir) {
+        anneal_telemetry::debug!(%error, "cannot record this cluster in the host directory");
+    }
+}
+
+/// The data directory of the cluster with this id, or of a cluster that was restored from it.
+pub(super) fn data_dir_of(host_dir: &Path, cluster_id: &str) -> Option<PathBuf> {
+    let mut all = records(host_dir).map(|(_, record)| record);
+    let found = all.find(|record| {
+        (record.cluster_id == cluster_id || went_on(&record.cluster_id, cluster_id))
+            && record.is_live()
+    });
+    found.map(|record| record.data_dir)
+}
+
+fn write(host_dir: &Path, cluster_id: &str, data_dir: &Path) -> io::Result<()> {
+    let record = Record {
+        cluster_id: cluster_id.to_owned(),
+        data_dir: fs::canonicalize(data_dir)?,
+    };
+    let directory = host_dir.join(RECORDS);
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(&directory)?;
+    let name = blake3::hash(record.data_dir.as_os_str().as_encoded_bytes());
+    let path = directory.join(name.to_hex().as_str());
+    let unfinished = path.with_extension("unfinished");
+    fs::write(&unfinished, serde_json::to_vec(&record)?)?;
+    fs::rename(unfinished, path)
+}
+
+fn records(host_dir: &Path) -> impl Iterator<Item = (PathBuf, Record)> {
+    let entries = fs::read_dir(host_dir.join(RECORDS)).into_iter().flatten();
+    entries.filter_map(|entry| {
+        let path = entry.ok()?.path();
+        let record = serde_json::from_slice(&fs::read(&path).ok()?).ok()?;
+        Some((path, record))
+    })
+}

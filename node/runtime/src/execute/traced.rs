@@ -1,0 +1,48 @@
+//! An action in the trace of the request that it follows from.
+
+use anneal_statemachine::command::ActionResult;
+use anneal_telemetry::traces;
+use opentelemetry::{
+    KeyValue,
+    global::BoxedSpan,
+    trace::{Span as _, Status},
+};
+
+use super::{facts::Facts, walk::word};
+
+/// An action whose provider is about to be asked.
+pub(super) struct TracedAction(Option<BoxedSpan>);
+
+impl TracedAction {
+    pub(super) fn begin(facts: &Facts) -> Self {
+        let assignment = &facts.assignment;
+        let name = || format!("{} {}", assignment.action, assignment.type_name);
+        let attributes = || {
+            let number = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
+            vec![
+                KeyValue::new("anneal.namespace", facts.namespace.to_string()),
+                KeyValue::new("anneal.stack", facts.stack_name.to_string()),
+                KeyValue::new("anneal.resource", assignment.name.to_string()),
+                KeyValue::new("anneal.type", assignment.type_name.to_string()),
+                KeyValue::new("anneal.action", assignment.action.to_string()),
+                KeyValue::new("anneal.token", number(assignment.token.0)),
+            ]
+        };
+        Self(traces::follow(facts.trace.as_deref(), name, attributes))
+    }
+
+    pub(super) fn end(self, result: &ActionResult) {
+        let Some(mut span) = self.0 else { return };
+        span.set_attribute(KeyValue::new("anneal.result", word(result)));
+        match result {
+            ActionResult::Failed(failure) => {
+                span.set_status(Status::error(failure.message.to_string()));
+            }
+            ActionResult::NoVerdict { message, .. } => {
+                span.set_status(Status::error(message.to_string()));
+            }
+            _ => {}
+        }
+        span.end();
+    }
+}

@@ -1,0 +1,20 @@
+//! The runtime: dispatches work on the leader, executes it under a lease on every engine, and
+//! observes resources for drift.
+//!
+//! [`engine::start`] is the entry point. This crate knows nothing of submissions or the client API.
+//! It reaches the planner only through [`dispatch::Revise`] and [`execute::ReplacedAlong`].
+
+mod budget;
+pub mod dispatch;
+pub mod engine;
+pub mod execute;
+pub mod host;
+#[cfg(test)]
+#[path = "../../../providers/provider/src/hostile.rs"]
+mod hostile;
+mod in_turn;
+pub mod lease;
+pub mod observe;
+pub mod programs;
+pub mod queue;
+pub mod worker;

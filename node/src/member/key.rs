@@ -1,0 +1,90 @@
+//! Opens the data keys of an encrypted backup, or says which encryption key is missing.
+
+use std::{
+    fmt, io,
+    path::Path,
+    time::{Duration, UNIX_EPOCH},
+};
+
+use anneal_proto::backup::v1::{Head, StackNames};
+use anneal_seal::{KeyError as SealError, Master, Seals};
+use anneal_store::backup::unseal_names;
+use prost::Message as _;
+
+use super::{KeyError, KeySource, MemberError, read_keys};
+
+/// None of the given encryption keys opens a backup.
+#[derive(Debug)]
+pub struct MissingKey {
+    backup: String,
+    /// Empty if the release that wrote the backup did not record the id.
+    key_id: String,
+    created_ms: u64,
+    given_ids: Vec<String>,
+}
+
+impl fmt::Display for MissingKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let created = UNIX_EPOCH + Duration::from_millis(self.created_ms);
+        let created = humantime::format_rfc3339_seconds(created);
+        write!(f, "the backup {} needs the encryption key ", self.backup)?;
+        if !self.key_id.is_empty() {
+            write!(f, "with id {} ", self.key_id)?;
+        }
+        write!(f, "that the cluster used at {created}")?;
+        match self.given_ids.is_empty() {
+            true => write!(f, ", but no key was given")?,
+            false => write!(f, ", but the given keys are: {}", self.given_ids.join(", "))?,
+        }
+        write!(
+            f,
+            ". Rotating the key does not re-encrypt backups. Pass that key with \
+             --encryption-key-file, --encryption-key-command or ANNEAL_ENCRYPTION_KEY; if you give \
+             several keys, one per line, each is tried"
+        )
+    }
+}
+
+impl std::error::Error for MissingKey {}
+
+/// Opens the data keys of an encrypted backup.
+pub(crate) async fn open_keys(
+    backup: &Path,
+    head: &Head,
+    source: Option<&KeySource>,
+) -> Result<Seals, KeyError> {
+    let masters = match source {
+        Some(source) => read_keys(source).await?,
+        None => Vec::new(),
+    };
+    Seals::of_copy(&head.keys, backup, &masters).map_err(|error| match error {
+        SealError::NoKey(_) | SealError::WrongKey(_) => KeyError::Backup(MissingKey {
+            backup: backup.display().to_string(),
+            key_id: head.key_id.clone(),
+            created_ms: head.made_ms,
+            given_ids: masters.iter().map(Master::id).collect(),
+        }),
+        other => other.into(),
+    })
+}
+
+/// The names in a backup, as NAMESPACE/NAME; `None`: they are encrypted, and no key is given.
+///
+/// # Errors
+/// If the key can't be read, or is another one than the cluster had.
+pub async fn stack_names(
+    backup: &Path,
+    head: &Head,
+    key: Option<&KeySource>,
+) -> Result<Option<Vec<String>>, MemberError> {
+    if head.keys.is_empty() {
+        return Ok(Some(head.stack_names.clone()));
+    }
+    let Some(key) = key else {
+        return Ok(None);
+    };
+    let seals = open_keys(backup, head, Some(key)).await?;
+    let names = unseal_names(head, &seals).map_err(KeyError::from)?;
+    let names = StackNames::decode(names.as_slice());
+    Ok(Some(names.map_err(io::Error::other)?.names))
+}

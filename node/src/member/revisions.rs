@@ -1,0 +1,22 @@
+//! Connects the dispatcher to the planner, neither of which depends on the other.
+
+use anneal_planner::submitter::Submitter;
+use anneal_runtime::dispatch::Revise;
+use anneal_statemachine::id::StackId;
+use anneal_store::replica::Leadership;
+use async_trait::async_trait;
+
+/// Lets the dispatcher request automatic rollbacks and expansions from the submitter.
+pub(super) struct Revisions(pub(super) Submitter);
+
+#[async_trait]
+impl Revise for Revisions {
+    async fn roll_back(&self, _: &Leadership, stack: StackId) -> Result<(), String> {
+        self.0.roll_back_failed(stack).await
+    }
+
+    async fn expand(&self, _: &Leadership, stack: StackId) -> Result<bool, String> {
+        let expanded = self.0.expand_known(stack).await;
+        expanded.map_err(|refused| refused.to_string())
+    }
+}

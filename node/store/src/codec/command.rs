@@ -1,0 +1,470 @@
+//! Commands: the state machine's own, and the bytes that log entries carry.
+
+use anneal_proto::log::v1::{self as proto, assign_item, command::Kind};
+use anneal_statemachine::{
+    command::{AssignItem, AssignWork, Command, CommandKind, RegisterEngine, Stamp},
+    id::{InstanceId, ResourceId, Revision, StackId, Text},
+};
+use bytes::Bytes;
+use prost::Message;
+
+use super::{DecodeError, access, change, parts, read_whole, report, required, signal};
+use crate::types::{Entry, EntryPayload};
+
+/// The bytes of a command.
+pub fn encode_command(command: &Command) -> Bytes {
+    let Command {
+        stamp: Stamp { state_ms, wall_ms },
+        kind: what,
+    } = command;
+    let message = proto::Command {
+        state_ms: *state_ms,
+        wall_ms: *wall_ms,
+        kind: Some(kind(what)),
+    };
+    message.encode_to_vec().into()
+}
+
+/// The command of these bytes.
+///
+/// # Errors
+/// Also for a command of a newer release: it must stop the replica, never be skipped.
+pub fn decode_command(bytes: Bytes) -> Result<Command, DecodeError> {
+    let command = read_whole::<proto::Command>(bytes)?;
+    let stamp = Stamp {
+        state_ms: command.state_ms,
+        wall_ms: command.wall_ms,
+    };
+    let kind = command.kind.ok_or_else(|| DecodeError::Unknown {
+        what: "command",
+        value: "of a newer release".into(),
+    })?;
+    Ok(Command {
+        stamp,
+        kind: read_kind(kind)?,
+    })
+}
+
+/// A command that raises the feature level has at most so many bytes: two times, a level, and what says so.
+const LEVEL_BYTES: usize = 32;
+
+/// The feature level to which an entry raises the cluster, if it does. Nearly all others are too long to be read for it.
+pub fn level_raised_by(entry: &Entry) -> Option<u32> {
+    let EntryPayload::Normal(proposal) = &entry.payload else {
+        return None;
+    };
+    if proposal.command.len() > LEVEL_BYTES {
+        return None;
+    }
+    match proto::Command::decode(proposal.command.clone())
+        .ok()?
+        .kind?
+    {
+        Kind::FeatureLevel(level) => Some(level.level),
+        _ => None,
+    }
+}
+
+fn kind(kind: &CommandKind) -> Kind {
+    match kind {
+        CommandKind::RegisterEngine(engine) => Kind::RegisterEngine(register_engine(engine)),
+        CommandKind::ExpireEngine(engine) => Kind::ExpireEngine(parts::engine(engine)),
+        CommandKind::DrainEngine(engine) => Kind::DrainEngine(parts::engine(engine)),
+        CommandKind::ForgetHost { request, host } => Kind::ForgetHost(proto::ForgetHost {
+            request: parts::request(request),
+            host: parts::text(host),
+        }),
+        CommandKind::ChangeStack(change) => Kind::ChangeStack(change::change_stack(change)),
+        CommandKind::StagePart(part) => Kind::StagePart(change::stage_part(part)),
+        CommandKind::CommitStaged(commit) => Kind::CommitStaged(change::commit_staged(commit)),
+        CommandKind::Advance => Kind::Advance(proto::Advance {}),
+        CommandKind::Assign { items } => Kind::Assign(proto::Assign {
+            items: items.iter().map(assign_item).collect(),
+        }),
+        CommandKind::Report { items } => Kind::Report(proto::ReportBatch {
+            items: items.iter().map(report::report).collect(),
+        }),
+        CommandKind::Observe { items } => Kind::Observe(proto::ObservedBatch {
+            items: items.iter().map(report::observed).collect(),
+        }),
+        CommandKind::Retry {
+            request,
+            stack,
+            resource,
+        } => Kind::Retry(proto::Retry {
+            request: parts::request(request),
+            stack: stack.0,
+            resource: parts::text(resource),
+        }),
+        CommandKind::MarkHealth {
+            request,
+            stack,
+            resource,
+            unhealthy,
+            reason,
+            with_next_change,
+        } => Kind::MarkHealth(proto::MarkHealth {
+            request: parts::request(request),
+            stack: stack.0,
+            resource: parts::text(resource),
+            unhealthy: *unhealthy,
+            reason: parts::text(reason),
+            with_next_change: *with_next_change,
+        }),
+        CommandKind::Resolve {
+            request,
+            stack,
+            resource,
+            instance,
+            physical_id,
+        } => Kind::Resolve(proto::Resolve {
+            request: parts::request(request),
+            stack: stack.0,
+            resource: parts::text(resource),
+            instance: instance.map(|instance| instance.0),
+            physical_id: parts::optional_text(physical_id),
+        }),
+        CommandKind::Import {
+            request,
+            stack,
+            items,
+        } => Kind::Import(proto::Import {
+            request: parts::request(request),
+            stack: stack.0,
+            items: parts::imports(items),
+        }),
+        CommandKind::FireDeadlines => Kind::FireDeadlines(proto::FireDeadlines {}),
+        CommandKind::ExpireHistory {
+            stack,
+            revisions_through,
+            events_before,
+        } => Kind::ExpireHistory(proto::ExpireHistory {
+            stack: stack.0,
+            revisions_through: revisions_through.0,
+            events_before: *events_before,
+        }),
+        CommandKind::ExpireRequests => Kind::ExpireRequests(proto::ExpireRequests {}),
+        CommandKind::ClusterSettings { request, settings } => {
+            Kind::ClusterSettings(proto::ClusterSettings {
+                request: parts::request(request),
+                settings: Some(parts::settings(settings)),
+            })
+        }
+        CommandKind::FeatureLevel { level } => {
+            Kind::FeatureLevel(proto::FeatureLevel { level: *level })
+        }
+        CommandKind::AllocateMemberId { request } => {
+            Kind::AllocateMemberId(proto::AllocateMemberId {
+                request: parts::request(request),
+            })
+        }
+        CommandKind::CreateToken { request, token } => Kind::CreateToken(proto::CreateToken {
+            request: parts::request(request),
+            token: Some(access::token(token)),
+        }),
+        CommandKind::RevokeToken { request, id } => Kind::RevokeToken(proto::RevokeToken {
+            request: parts::request(request),
+            id: parts::text(id),
+        }),
+        CommandKind::RevokeCertificate {
+            request,
+            certificate,
+        } => Kind::RevokeCertificate(proto::RevokeCertificate {
+            request: parts::request(request),
+            certificate: Some(access::revoked(certificate)),
+        }),
+        CommandKind::Signal {
+            request,
+            instance,
+            id,
+            body,
+        } => Kind::Signal(proto::Signal {
+            request: parts::request(request),
+            instance: instance.0,
+            id: parts::optional_text(id),
+            body: body.clone(),
+        }),
+        CommandKind::ClearHook {
+            request,
+            stack,
+            resource,
+            hook,
+        } => Kind::ClearHook(proto::ClearHook {
+            request: parts::request(request),
+            stack: stack.0,
+            resource: parts::text(resource),
+            hook: signal::hook(*hook).into(),
+        }),
+        CommandKind::PauseCluster { request, paused } => Kind::PauseCluster(proto::PauseCluster {
+            request: parts::request(request),
+            paused: *paused,
+        }),
+        CommandKind::BeginAnew => Kind::BeginAnew(proto::BeginAnew {}),
+        CommandKind::DrainMember {
+            request,
+            member,
+            drained,
+        } => Kind::DrainMember(proto::DrainMember {
+            request: parts::request(request),
+            member: *member,
+            drained: *drained,
+        }),
+        CommandKind::TakeNote {
+            request,
+            action,
+            about,
+        } => Kind::TakeNote(proto::TakeNote {
+            request: parts::request(request),
+            action: parts::text(action),
+            about: parts::text(about),
+        }),
+        CommandKind::DeclareTypes { types } => Kind::DeclareTypes(proto::DeclareTypes {
+            types: types.iter().map(declared_type).collect(),
+        }),
+        CommandKind::Asked {
+            by,
+            trace,
+            kind: asked,
+        } => Kind::Asked(Box::new(proto::Asked {
+            by: parts::text(by),
+            trace: parts::optional_text(trace),
+            command: Some(Box::new(proto::Command {
+                kind: Some(self::kind(asked)),
+                ..proto::Command::default()
+            })),
+        })),
+    }
+}
+
+fn read_kind(kind: Kind) -> Result<CommandKind, DecodeError> {
+    Ok(match kind {
+        Kind::RegisterEngine(engine) => CommandKind::RegisterEngine(read_register_engine(engine)),
+        Kind::ExpireEngine(engine) => CommandKind::ExpireEngine(parts::read_engine(Some(engine))?),
+        Kind::DrainEngine(engine) => CommandKind::DrainEngine(parts::read_engine(Some(engine))?),
+        Kind::ForgetHost(forget) => CommandKind::ForgetHost {
+            request: parts::read_request(&forget.request)?,
+            host: forget.host.into(),
+        },
+        Kind::ChangeStack(change) => CommandKind::ChangeStack(change::read_change_stack(change)?),
+        Kind::StagePart(part) => CommandKind::StagePart(change::read_stage_part(part)?),
+        Kind::CommitStaged(commit) => {
+            CommandKind::CommitStaged(change::read_commit_staged(commit)?)
+        }
+        Kind::Advance(proto::Advance {}) => CommandKind::Advance,
+        Kind::Assign(assign) => CommandKind::Assign {
+            items: assign
+                .items
+                .into_iter()
+                .map(read_assign_item)
+                .collect::<Result<_, _>>()?,
+        },
+        Kind::Report(batch) => CommandKind::Report {
+            items: batch
+                .items
+                .into_iter()
+                .map(report::read_report)
+                .collect::<Result<_, _>>()?,
+        },
+        Kind::Observe(batch) => CommandKind::Observe {
+            items: batch
+                .items
+                .into_iter()
+                .map(report::read_observed)
+                .collect::<Result<_, _>>()?,
+        },
+        Kind::MarkHealth(mark) => CommandKind::MarkHealth {
+            request: parts::read_request(&mark.request)?,
+            stack: StackId(mark.stack),
+            resource: mark.resource.into(),
+            unhealthy: mark.unhealthy,
+            reason: mark.reason.into(),
+            with_next_change: mark.with_next_change,
+        },
+        Kind::Retry(retry) => CommandKind::Retry {
+            request: parts::read_request(&retry.request)?,
+            stack: StackId(retry.stack),
+            resource: retry.resource.into(),
+        },
+        Kind::Resolve(resolve) => CommandKind::Resolve {
+            request: parts::read_request(&resolve.request)?,
+            stack: StackId(resolve.stack),
+            resource: resolve.resource.into(),
+            instance: resolve.instance.map(InstanceId),
+            physical_id: parts::read_optional_text(resolve.physical_id),
+        },
+        Kind::Import(import) => CommandKind::Import {
+            request: parts::read_request(&import.request)?,
+            stack: StackId(import.stack),
+            items: parts::read_imports(import.items),
+        },
+        Kind::FireDeadlines(proto::FireDeadlines {}) => CommandKind::FireDeadlines,
+        Kind::ExpireHistory(expire) => CommandKind::ExpireHistory {
+            stack: StackId(expire.stack),
+            revisions_through: Revision(expire.revisions_through),
+            events_before: expire.events_before,
+        },
+        Kind::ExpireRequests(proto::ExpireRequests {}) => CommandKind::ExpireRequests,
+        Kind::ClusterSettings(settings) => CommandKind::ClusterSettings {
+            request: parts::read_request(&settings.request)?,
+            settings: parts::read_settings(settings.settings)?,
+        },
+        Kind::FeatureLevel(level) => CommandKind::FeatureLevel { level: level.level },
+        Kind::AllocateMemberId(allocate) => CommandKind::AllocateMemberId {
+            request: parts::read_request(&allocate.request)?,
+        },
+        Kind::CreateToken(create) => CommandKind::CreateToken {
+            request: parts::read_request(&create.request)?,
+            token: access::read_token(required(create.token, "a token")?)?,
+        },
+        Kind::RevokeToken(revoke) => CommandKind::RevokeToken {
+            request: parts::read_request(&revoke.request)?,
+            id: revoke.id.into(),
+        },
+        Kind::RevokeCertificate(revoke) => CommandKind::RevokeCertificate {
+            request: parts::read_request(&revoke.request)?,
+            certificate: access::read_revoked(required(revoke.certificate, "a certificate")?)?,
+        },
+        Kind::Signal(signal) => CommandKind::Signal {
+            request: parts::read_request(&signal.request)?,
+            instance: InstanceId(signal.instance),
+            id: parts::read_optional_text(signal.id),
+            body: signal.body,
+        },
+        Kind::ClearHook(clear) => CommandKind::ClearHook {
+            request: parts::read_request(&clear.request)?,
+            stack: StackId(clear.stack),
+            resource: clear.resource.into(),
+            hook: signal::read_hook(clear.hook)?,
+        },
+        Kind::PauseCluster(pause) => CommandKind::PauseCluster {
+            request: parts::read_request(&pause.request)?,
+            paused: pause.paused,
+        },
+        Kind::BeginAnew(proto::BeginAnew {}) => CommandKind::BeginAnew,
+        Kind::DrainMember(drain) => CommandKind::DrainMember {
+            request: parts::read_request(&drain.request)?,
+            member: drain.member,
+            drained: drain.drained,
+        },
+        Kind::TakeNote(note) => CommandKind::TakeNote {
+            request: parts::read_request(&note.request)?,
+            action: note.action.into(),
+            about: note.about.into(),
+        },
+        Kind::DeclareTypes(declare) => {
+            let types = declare.types.into_iter();
+            CommandKind::DeclareTypes {
+                types: types.map(|it| (it.name.into(), it.schema)).collect(),
+            }
+        }
+        Kind::Asked(asked) => {
+            let command = required(asked.command, "what was asked for")?;
+            let kind = required(command.kind, "what was asked for")?;
+            CommandKind::Asked {
+                by: asked.by.into(),
+                trace: parts::read_optional_text(asked.trace),
+                kind: Box::new(read_kind(kind)?),
+            }
+        }
+    })
+}
+
+fn declared_type((name, schema): &(Text, Option<Bytes>)) -> proto::DeclaredType {
+    proto::DeclaredType {
+        name: parts::text(name),
+        schema: schema.clone(),
+    }
+}
+
+fn register_engine(engine: &RegisterEngine) -> proto::RegisterEngine {
+    proto::RegisterEngine {
+        member: engine.member,
+        host: parts::text(&engine.host),
+        address: parts::text(&engine.address),
+        capacity: engine.capacity,
+        offers: parts::texts(&engine.offers),
+        labels: parts::labels(&engine.labels),
+        follows: engine.follows,
+    }
+}
+
+fn read_register_engine(engine: proto::RegisterEngine) -> RegisterEngine {
+    RegisterEngine {
+        member: engine.member,
+        host: engine.host.into(),
+        address: engine.address.into(),
+        capacity: engine.capacity,
+        offers: parts::read_texts(engine.offers),
+        labels: parts::read_labels(engine.labels),
+        follows: engine.follows,
+    }
+}
+
+fn assign_item(item: &AssignItem) -> proto::AssignItem {
+    use assign_item::Work;
+    let work = match &item.work {
+        AssignWork::Make {
+            resource,
+            definition,
+        } => Work::Make(proto::MakeWork {
+            resource: resource.0,
+            definition: parts::digest(definition),
+        }),
+        AssignWork::Look { instance } => Work::Look(instance.0),
+        AssignWork::Delete { instance } => Work::Delete(instance.0),
+    };
+    proto::AssignItem {
+        work: Some(work),
+        engine: Some(parts::engine(&item.engine)),
+        not_after_ms: item.not_after_ms,
+        chunk: item.chunk,
+    }
+}
+
+fn read_assign_item(item: proto::AssignItem) -> Result<AssignItem, DecodeError> {
+    use assign_item::Work;
+    let work = match required(item.work, "the work of an assignment")? {
+        Work::Make(make) => AssignWork::Make {
+            resource: ResourceId(make.resource),
+            definition: parts::read_digest(&make.definition)?,
+        },
+        Work::Look(instance) => AssignWork::Look {
+            instance: InstanceId(instance),
+        },
+        Work::Delete(instance) => AssignWork::Delete {
+            instance: InstanceId(instance),
+        },
+    };
+    Ok(AssignItem {
+        work,
+        engine: parts::read_engine(item.engine)?,
+        not_after_ms: item.not_after_ms,
+        chunk: item.chunk,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::{LeadershipId, LogId, Proposal};
+
+    #[test]
+    fn an_entry_that_raises_the_level_is_told_from_others_at_any_time() {
+        let entry = |kind| {
+            let (state_ms, wall_ms) = (u64::MAX, u64::MAX);
+            let stamp = Stamp { state_ms, wall_ms };
+            let command = encode_command(&Command { stamp, kind });
+            let leader = LeadershipId {
+                term: 1,
+                node_id: 1,
+            };
+            Entry {
+                log_id: LogId::new(leader, 7),
+                payload: EntryPayload::Normal(Proposal { command }),
+            }
+        };
+        let raising = entry(CommandKind::FeatureLevel { level: u32::MAX });
+        assert_eq!(level_raised_by(&raising), Some(u32::MAX));
+        assert_eq!(level_raised_by(&entry(CommandKind::Advance)), None);
+    }
+}
