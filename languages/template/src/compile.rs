@@ -1,73 +1,45 @@
 //! Compiles a whole template. Knows the order of the steps; what each does is elsewhere.
+//!
+//! The submodules form one recursive unit: a resource folds expressions, an expression evaluates
+//! conditions, and a nested template compiles resources again.
+
+pub(crate) mod condition;
+pub(crate) mod fold;
+pub(crate) mod meta;
+pub(crate) mod nested;
+pub(crate) mod output;
+pub(crate) mod provider;
+pub(crate) mod resource;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 
-use serde_json::Value as Json;
-
-use crate::budget::{self, KEYS_PER_STEP};
-use crate::condition::{self, Conditions};
-use crate::definition::{
-    Compiled, CompiledOutput, CompiledResource, Files, Head, ParameterValue, ParameterValues,
+use anneal_definition::budget::{self, KEYS_PER_STEP};
+use anneal_definition::lookup::LookupTable;
+use anneal_definition::nested::{DeployedGroups, Inside, NESTED};
+use anneal_definition::order::in_order;
+use anneal_definition::problem::{Collector, SourceId};
+use anneal_definition::{
+    Compiled, CompiledOutput, CompiledResource, Delegated, Head, Input, Moved, ParameterValue,
+    ParameterValues, Position, Problems,
 };
-use crate::delegated::Delegated;
+
+use self::condition::Conditions;
+use self::fold::{Folder, Neighbour, Neighbours, Scope, Uses};
+use self::nested::{
+    Deployed, Grown, Level, OF_MEMBER, SizeEstimator, Wanted, former_names, join, keep_heard,
+};
+use self::provider::providers;
+use self::resource::{Outline, ResourceCompiler, State, Surroundings};
 use crate::environment::Environment;
-use crate::fold::{Folder, Neighbour, Neighbours, Scope, Uses};
 use crate::head::{self, Sections};
-use crate::limits::Limits;
-use crate::listed::older_text;
 use crate::literal::Reporter;
-use crate::lookup::LookupTable;
-use crate::moved::{Moved, moved};
-use crate::nested::{
-    Deployed, DeployedGroups, Grown, Inside, Level, NESTED, OF_MEMBER, SizeEstimator, Wanted,
-    former_names, join, keep_heard,
-};
-use crate::older::in_todays_words;
-use crate::order::in_order;
-use crate::output;
+use crate::moved::moved;
+use crate::older::{in_todays_words, older_text};
 use crate::parameter::{self, Given, Parameters};
 use crate::place::Place;
-use crate::problem::{Collector, Position, Problem, Problems, SourceId};
-use crate::provider::providers;
-use crate::resource::{Outline, ResourceCompiler, State, Surroundings};
-use crate::schema::Catalog;
-use crate::tree::{NodeKind, NodeRef, Tree};
+use crate::source::{finish, read, says_nothing};
+use crate::tree::{NodeKind, NodeRef};
 use crate::unwritten::{self, Rules};
-
-/// A text and the name that problems call it by.
-#[derive(Clone, Copy, Debug)]
-pub struct SourceText<'a> {
-    /// Its name, usually of a file.
-    pub name: &'a str,
-    /// All of it.
-    pub text: &'a str,
-}
-
-/// What a compilation looks at.
-#[derive(Clone, Copy)]
-pub struct Input<'a> {
-    /// Name of the stack (`OS::stack_name`).
-    pub stack_name: &'a str,
-    /// Namespace of the stack (`OS::project_id`).
-    pub namespace: &'a str,
-    /// The template.
-    pub template: SourceText<'a>,
-    /// Environments; later ones win.
-    pub environments: &'a [SourceText<'a>],
-    /// Parameters given beside the environments; they win over those. Text is taken for any type.
-    pub parameters: &'a BTreeMap<String, Json>,
-    /// Contents of the files that the template includes.
-    pub files: &'a Files,
-    /// The values of the revision before, if there is one: immutable ones must not change.
-    pub previous: Option<&'a ParameterValues>,
-    /// What whoever submits this has handed on. None: nothing, and what was handed on before still holds.
-    pub delegated: Option<&'a Delegated>,
-    /// The resource types that exist.
-    pub catalog: &'a dyn Catalog,
-    /// The bounds.
-    pub limits: &'a Limits,
-}
 
 /// Compiles a whole template, or tells all that is wrong.
 pub fn compile(input: &Input<'_>) -> Result<Compiled, Problems> {
@@ -100,42 +72,6 @@ pub fn inside(input: &Input<'_>, resource: &str) -> Result<Option<Inside>, Probl
         finish(collector, compiled, |_, _| {})
     })?;
     Ok(wanted.end(compiled.resources))
-}
-
-/// The result, if nothing was wrong.
-pub(crate) fn finish<T>(
-    collector: Collector,
-    result: Option<T>,
-    put_warnings: impl FnOnce(&mut T, Vec<Problem>),
-) -> Result<T, Problems> {
-    let warnings = collector.finish()?;
-    let mut result = result.expect("a compilation that gives nothing tells why");
-    put_warnings(&mut result, warnings);
-    Ok(result)
-}
-
-/// Reads a text into a tree; its syntax error is told.
-pub(crate) fn read(
-    text: &str,
-    source: SourceId,
-    limits: &Limits,
-    collector: &mut Collector,
-) -> Option<Tree> {
-    match Tree::read(text, limits) {
-        Ok(tree) => {
-            for fault in tree.faults() {
-                collector.error(source, fault.position, String::new(), fault.message.clone());
-            }
-            for doubt in tree.doubts() {
-                collector.warning(source, doubt.position, String::new(), doubt.message.clone());
-            }
-            (!tree.is_misshapen()).then_some(tree)
-        }
-        Err(error) => {
-            collector.error(source, error.position, String::new(), error.message);
-            None
-        }
-    }
 }
 
 /// Environments merged, and the parameters given beside them; none if one of them can't be read: what is missing then is
@@ -171,13 +107,6 @@ fn environment(input: &Input<'_>, collector: &mut Collector) -> Option<Environme
         );
     }
     (!unreadable).then_some(environment)
-}
-
-/// Whether there is nothing in an environment but comments.
-pub(crate) fn says_nothing(text: &str) -> bool {
-    let text = text.trim_start_matches('\u{feff}');
-    let mut lines = text.lines().map(str::trim);
-    lines.all(|line| line.is_empty() || line == "---" || line.starts_with('#'))
 }
 
 fn compile_into(

@@ -1,12 +1,11 @@
 //! Whether a value satisfies its constraints. The same for properties and parameters.
 
-use crate::budget;
-use crate::fit::{flag_of, number_of};
-use crate::function::same;
-use crate::pattern::Pattern;
-use crate::schema::Constraint;
-use crate::text_constraint::satisfies;
-use crate::value::{Value, number_text};
+use anneal_definition::pattern::Pattern;
+use anneal_definition::text_constraint::satisfies;
+use anneal_definition::value::{Value, number_text};
+use anneal_definition::{Constraint, budget};
+
+use crate::coercion::{flag_of, number_of, same};
 
 /// A number as it is shown in a message: whole ones without a fraction.
 fn shown_float(value: f64) -> String {

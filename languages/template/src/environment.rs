@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use anneal_definition::body::write_text;
+use anneal_definition::budget::{self, KEYS_PER_STEP};
+use anneal_definition::problem::Collector;
+use anneal_definition::value::Value;
 use serde_json::{Map, Value as Json};
 
-use crate::body::write_text;
-use crate::budget::{self, KEYS_PER_STEP};
 use crate::guard::Guards;
 use crate::literal::Reporter;
 use crate::misread::Misread;
 use crate::parameter::{self, Declaration, Given, Strategy};
-use crate::problem::Collector;
 use crate::tree::{Entry, NodeKind, NodeRef};
-use crate::value::Value;
 
 const SECTIONS: &[&str] = &[
     "parameters",
@@ -352,7 +352,7 @@ fn strategies(section: NodeRef<'_>, reporter: &mut Reporter<'_>) -> BTreeMap<Str
 /// JSON in the one form that all stored texts have.
 fn write_json_value(json: &Json, out: &mut String) {
     match json {
-        Json::Number(number) => crate::body::write_number(number, out),
+        Json::Number(number) => anneal_definition::body::write_number(number, out),
         Json::String(text) => write_text(text, out),
         Json::Array(items) => {
             out.push('[');

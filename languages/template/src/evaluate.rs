@@ -1,122 +1,13 @@
 //! What a definition's properties are, once what it refers to is known. Knows bodies, no templates.
 
+use anneal_definition::value::{Callee, Entries, Value, json_weight};
+use anneal_definition::{
+    EvaluateError, Evaluated, EvaluatedOutput, Known, Limits, Lookup, PartlyEvaluated, Reference,
+    body, budget, push_pointer,
+};
 use serde_json::{Map, Value as Json};
 
-use crate::body::{self, BodyError};
-use crate::budget::{self, Exhausted};
-use crate::definition::Reference;
 use crate::function::{self, Function};
-use crate::limits::Limits;
-use crate::value::{Entries, Value, json_weight};
-
-/// Values of resources, as they are known at the moment.
-pub trait Lookup {
-    /// The id of the stack.
-    fn stack_id(&self) -> Option<String>;
-    /// What `get_resource` gives; none if not known yet.
-    fn reference_id(&self, resource: &str) -> Option<Known>;
-    /// A whole attribute; none if not known yet. An attribute that a resource does not report is null.
-    fn attribute(&self, resource: &str, attribute: &str) -> Option<Known>;
-}
-
-/// A known value.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Known {
-    /// The value.
-    pub value: Json,
-    /// To be masked wherever it is shown.
-    pub sensitive: bool,
-}
-
-/// A definition's properties.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Evaluated {
-    /// The resource type.
-    pub type_name: String,
-    /// Its properties.
-    pub properties: Map<String, Json>,
-    /// JSON pointers into the properties: what is to be masked.
-    pub sensitive: Vec<String>,
-}
-
-/// A definition's properties as far as they are known.
-#[derive(Clone, Debug, PartialEq)]
-pub struct PartlyEvaluated {
-    /// The resource type.
-    pub type_name: String,
-    /// Its properties; what is unknown is null.
-    pub properties: Map<String, Json>,
-    /// JSON pointers into the properties: what is unknown.
-    pub unknown: Vec<String>,
-    /// JSON pointers into the properties: what is to be masked.
-    pub sensitive: Vec<String>,
-}
-
-/// An output's value.
-#[derive(Clone, Debug, PartialEq)]
-pub struct EvaluatedOutput {
-    /// The value; what is unknown is null.
-    pub value: Json,
-    /// JSON pointers into the value: what is unknown.
-    pub unknown: Vec<String>,
-    /// JSON pointers into the value: what is to be masked. The empty one is all of it.
-    pub sensitive: Vec<String>,
-}
-
-/// Why a body has no value.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum EvaluateError {
-    /// Something that it refers to is not known yet.
-    #[error("{} of {} is not known yet", .0.attribute.as_deref().unwrap_or("the id"), .0.resource)]
-    NotKnown(Reference),
-    /// The id of the stack is not known yet.
-    #[error("the id of the stack is not known yet")]
-    StackIdNotKnown,
-    /// A function refuses the values it was given. The user's fault, and permanent for these values.
-    #[error("{}{function}: {message}", place(.path))]
-    Function {
-        /// Where, as a JSON pointer.
-        path: String,
-        /// Which function.
-        function: &'static str,
-        /// Why.
-        message: String,
-    },
-    /// A value does not fit the schema. The user's fault, and permanent for these values.
-    #[error("{}{message}", place(.path))]
-    Value {
-        /// Where, as a JSON pointer.
-        path: String,
-        /// Why.
-        message: String,
-    },
-    /// The bytes are no body: a bug, or written by a newer release.
-    #[error("the definition cannot be read: {0}")]
-    Body(String),
-}
-
-/// A JSON pointer before what is said of its spot. The empty one leads to the whole, of which there is nothing to say.
-fn place(path: &str) -> String {
-    match path {
-        "" => String::new(),
-        path => format!("{path}: "),
-    }
-}
-
-impl From<BodyError> for EvaluateError {
-    fn from(error: BodyError) -> Self {
-        Self::Body(error.to_string())
-    }
-}
-
-impl From<Exhausted> for EvaluateError {
-    fn from(exhausted: Exhausted) -> Self {
-        Self::Value {
-            path: String::new(),
-            message: exhausted.to_string(),
-        }
-    }
-}
 
 /// Runs one evaluation on the budget.
 fn metered<T>(job: impl FnOnce() -> Result<T, EvaluateError>) -> Result<T, EvaluateError> {
@@ -135,7 +26,7 @@ fn metered<T>(job: impl FnOnce() -> Result<T, EvaluateError>) -> Result<T, Evalu
 
 /// A definition's properties; an error if anything that it refers to is not known.
 pub fn evaluate(body: &[u8], lookup: &dyn Lookup) -> Result<Evaluated, EvaluateError> {
-    let (type_name, properties) = body::decode_resource(body)?;
+    let (type_name, properties) = body::decode_resource(body, function::resolve)?;
     let properties = metered(|| Evaluation::new(lookup, false).entries(properties))?;
     let found = Findings::in_entries(&properties);
     Ok(Evaluated {
@@ -150,7 +41,7 @@ pub fn evaluate_partial(
     body: &[u8],
     lookup: &dyn Lookup,
 ) -> Result<PartlyEvaluated, EvaluateError> {
-    let (type_name, properties) = body::decode_resource(body)?;
+    let (type_name, properties) = body::decode_resource(body, function::resolve)?;
     let properties = metered(|| Evaluation::new(lookup, true).entries(properties))?;
     let found = Findings::in_entries(&properties);
     let properties = json_entries(&properties);
@@ -162,14 +53,9 @@ pub fn evaluate_partial(
     })
 }
 
-/// The id of the object that a definition stands for, if that exists already (`external_id`).
-pub fn external_id(body: &[u8]) -> Option<String> {
-    body::decode_external_id(body)
-}
-
 /// An output's value as far as it is known.
 pub fn evaluate_output(body: &[u8], lookup: &dyn Lookup) -> Result<EvaluatedOutput, EvaluateError> {
-    evaluate_value(body::decode_output(body)?, lookup)
+    evaluate_value(body::decode_output(body, function::resolve)?, lookup)
 }
 
 /// A value as far as it is known.
@@ -274,7 +160,9 @@ impl<'a> Evaluation<'a> {
         })
     }
 
-    fn call(&self, function: Function, arguments: Value) -> Result<Value, EvaluateError> {
+    fn call(&self, callee: Callee, arguments: Value) -> Result<Value, EvaluateError> {
+        let function = Function::in_body(callee.name)
+            .ok_or_else(|| EvaluateError::Body(format!("{} is not a HOT function", callee.name)))?;
         if arguments.has_unknown() {
             return Ok(Value::Unknown);
         }
@@ -353,12 +241,6 @@ impl<'a> Evaluation<'a> {
             Err(error)
         }
     }
-}
-
-/// Adds a component to a JSON pointer.
-pub(crate) fn push_pointer(pointer: &mut String, component: &str) {
-    pointer.push('/');
-    pointer.push_str(&component.replace('~', "~0").replace('/', "~1"));
 }
 
 #[derive(Default)]

@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
-use crate::compile::{SourceText, says_nothing};
-use crate::definition::Files;
+use anneal_definition::problem::Collector;
+use anneal_definition::{Files, Limits, Problems, SourceText};
+
 use crate::environment::is_template_file;
 use crate::function::Function;
-use crate::limits::Limits;
-use crate::nested::STACK;
-use crate::problem::{Collector, Problems};
+use crate::source::says_nothing;
 use crate::tree::{Entry, NodeRef, Tree};
+
+/// The resource type whose `template` property contains a whole template.
+pub(crate) const STACK: &str = "OS::Heat::Stack";
 
 /// A file that a text includes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

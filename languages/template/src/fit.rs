@@ -1,15 +1,16 @@
 //! Whether a value fits the schema of its property, and the value in the kind the schema has, by Heat's
 //! rules. Knows values, not where they are written.
 
-use serde_json::{Map, Number, Value as Json};
+use anneal_definition::value::{Entries, Value};
+use anneal_definition::{
+    EvaluateError, Evaluated, Kind, Limits, Nested, PropertySchema, TypeSchema, budget,
+    push_pointer,
+};
+use serde_json::{Map, Value as Json};
 
-use crate::budget;
+use crate::coercion::number_of;
 use crate::constraint;
-use crate::evaluate::{EvaluateError, Evaluated, push_pointer};
-use crate::limits::Limits;
 use crate::place::Step;
-use crate::schema::{Kind, Nested, PropertySchema, TypeSchema};
-use crate::value::{Entries, Value};
 
 /// One way in which a value does not fit.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -255,24 +256,6 @@ fn whole(value: f64) -> Option<Value> {
     (value.fract() == 0.0 && value.abs() <= EXACT).then(|| Value::Number((value as i64).into()))
 }
 
-/// The number a text stands for: whole if it can be.
-pub(crate) fn number_of(text: &str) -> Option<Number> {
-    let text = text.trim();
-    match text.parse::<i64>() {
-        Ok(whole) => Some(whole.into()),
-        Err(_) => text.parse::<f64>().ok().and_then(Number::from_f64),
-    }
-}
-
-/// The boolean that a word stands for where a parameter is one.
-pub(crate) fn flag_of(word: &str) -> Option<bool> {
-    match word.trim().to_lowercase().as_str() {
-        "t" | "true" | "on" | "y" | "yes" | "1" => Some(true),
-        "f" | "false" | "off" | "n" | "no" | "0" => Some(false),
-        _ => None,
-    }
-}
-
 /// Checks properties whose every value is known by now, and brings them into the kinds of their schema: the
 /// engine's part of what the compiler does for literals.
 pub fn fit_evaluated(evaluated: &mut Evaluated, schema: &TypeSchema) -> Result<(), EvaluateError> {
@@ -318,7 +301,7 @@ fn fit_properties(evaluated: &mut Evaluated, schema: &TypeSchema) -> Result<(), 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::schema::Constraint;
+    use anneal_definition::Constraint;
     use serde_json::json;
 
     fn fitted(value: Json, schema: &PropertySchema) -> Result<Json, String> {

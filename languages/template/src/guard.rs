@@ -3,10 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use anneal_definition::{Meta, budget};
 use serde_json::{Map, Value as Json};
 
-use crate::budget;
-use crate::definition::Meta;
 use crate::literal::Reporter;
 use crate::tree::Entry;
 

@@ -14,93 +14,65 @@
 //! | [`render_template`] | the stored template as one YAML text |
 //!
 //! Compiling and evaluating are charged to a [`Budget`]: the caller's if it runs one, else a new one for each call.
+//!
+//! [`Hot`] offers the compiler and the evaluator to the planner as a
+//! [`Frontend`](anneal_definition::Frontend). The language-neutral types are defined in
+//! [`anneal_definition`] and re-exported here.
 
-mod body;
-mod budget;
+mod coercion;
 mod compile;
-mod condition;
 mod constraint;
-mod definition;
-mod delegated;
 mod environment;
 mod evaluate;
 mod files;
 mod fit;
-mod fold;
+mod frontend;
 mod function;
-mod graph;
 mod guard;
 mod head;
-mod limits;
 mod listed;
 mod literal;
 mod locate;
-mod lookup;
-mod meta;
 mod misread;
 mod moved;
-mod nested;
 mod older;
-mod order;
-mod output;
 mod parameter;
 mod patch;
-mod pattern;
 mod place;
-mod problem;
-mod provider;
 mod render;
-mod resource;
 mod scalar;
-mod schema;
-mod stack_view;
-mod text_constraint;
+mod source;
 mod tree;
 mod unwritten;
-mod value;
-mod yaql;
 
-pub use body::with_sleep;
-pub use budget::{Budget, Exhausted};
-pub use compile::{Input, SourceText, compile, compile_update, inside};
-pub use definition::{
-    Compiled, CompiledOutput, CompiledResource, CustomCheck, Definition, DeletionPolicy,
-    DriftPolicy, FileContent, Files, Fragment, Head, Meta, ParameterValue, ParameterValues,
-    Placement, Reference, ReplacementPolicy,
+pub use anneal_definition::body::{external_id, with_sleep};
+pub use anneal_definition::nested::{
+    ALL_GROUPS, DeployedGroups, Inside, KNOWN, KNOWN_ATTRIBUTE, LastScaling, MemberHealth,
+    MemberReferences, SCALED, SCALING_POLICY, Scale, forget_refused, is_group, is_kept, is_nested,
+    mark_known, put_known, reference_text, refuse_known, refuse_used,
 };
-pub use delegated::Delegated;
-pub use evaluate::{
-    EvaluateError, Evaluated, EvaluatedOutput, Known, Lookup, PartlyEvaluated, evaluate,
-    evaluate_output, evaluate_partial, external_id,
+pub use anneal_definition::provider::{HOSTED, ProviderConfig, keep_provider_secrets, program_of};
+pub use anneal_definition::{
+    Allowance, AttributeSchema, Budget, Catalog, ComesAfter, Compiled, CompiledOutput,
+    CompiledPatch, CompiledResource, Constraint, CustomCheck, Definition, Delegated,
+    DeletionPolicy, DriftPolicy, EvaluateError, Evaluated, EvaluatedOutput, Exhausted, FileContent,
+    Files, Fragment, Head, Input, Kind, Known, Limits, Lookup, MapCatalog, Meta, Moved, Needs,
+    Nested, ParameterValue, ParameterValues, PartlyEvaluated, PatchInput, Placement, Position,
+    Problem, Problems, PropertySchema, Reference, RenderError, ReplacementPolicy, Severity,
+    SourceText, StackView, Step, StoredText, TypeSchema, WholeText, text_constraints,
 };
+
+pub use compile::nested::{Through, bring_heard, longest_pause_ms, nests, note_group, refusing};
+pub use compile::provider::bring_provider_secrets;
+pub use compile::{compile, compile_update, inside};
+pub use evaluate::{evaluate, evaluate_output, evaluate_partial};
 pub use files::{FileReference, files_used, folder_of, path_from};
 pub use fit::fit_evaluated;
-pub use graph::Needs;
-pub use limits::{Allowance, Limits};
+pub use frontend::Hot;
 pub use listed::{
     condition_functions, declared_parameters, document, functions, older_functions, older_versions,
     today, versions,
 };
-pub use locate::{Places, Step};
-pub use moved::Moved;
-pub use nested::mark_known;
-pub use nested::{
-    ALL_GROUPS, DeployedGroups, Inside, KNOWN, KNOWN_ATTRIBUTE, LastScaling, MemberHealth,
-    MemberReferences, SCALED, SCALING_POLICY, Scale, Through, bring_heard, forget_refused,
-    is_group, is_kept, is_nested, longest_pause_ms, nests, note_group, put_known, reference_text,
-    refuse_known, refuse_used, refusing,
-};
-pub use patch::{
-    CompiledPatch, PatchInput, StoredText, WholeText, compile_patch, needs_whole, patched,
-};
-pub use problem::{Position, Problem, Problems, Severity};
-pub use provider::{
-    HOSTED, ProviderConfig, bring_provider_secrets, keep_provider_secrets, program_of,
-};
-pub use render::{RenderError, Rendering, as_json, hide_defaults, render_template};
-pub use schema::{
-    AttributeSchema, Catalog, ComesAfter, Constraint, Kind, MapCatalog, Nested, PropertySchema,
-    TypeSchema,
-};
-pub use stack_view::StackView;
-pub use text_constraint::text_constraints;
+pub use locate::Places;
+pub use patch::{compile_patch, needs_whole, patched};
+pub use render::{Rendering, as_json, hide_defaults, render_template};

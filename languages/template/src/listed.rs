@@ -1,17 +1,15 @@
 //! The language described, for whoever asks what there is; and texts as JSON, for whoever only speaks that.
 
-use serde_json::{Map, Value as Json};
+use anneal_definition::problem::Collector;
+use anneal_definition::{Limits, budget};
+use serde_json::Value as Json;
 
-use crate::{
-    budget, condition,
-    function::Function,
-    head,
-    limits::Limits,
-    literal::Reporter,
-    older::{self, in_todays_words},
-    problem::Collector,
-    tree::{NodeKind, NodeRef, Tree},
-};
+use crate::compile::condition;
+use crate::function::Function;
+use crate::head;
+use crate::literal::{Reporter, json};
+use crate::older::{self, in_todays_words};
+use crate::tree::{NodeRef, Tree};
 
 /// Versions of the language that templates may name, oldest first.
 pub fn versions() -> &'static [&'static str] {
@@ -91,21 +89,6 @@ pub fn document(text: &str, limits: &Limits) -> Result<Json, String> {
     charged_json(read(text, limits)?.root())
 }
 
-/// The most that is kept of a template beside what it says in today's words: as much as Heat takes.
-const OLDER_BYTES: usize = 1 << 20;
-
-/// A template of CloudFormation's as JSON; `None`: it is none, or too large.
-pub(crate) fn older_text(tree: &Tree) -> Option<String> {
-    let root = tree.root();
-    let is_older = |(key, _): &(&str, &str)| root.get(key).is_some();
-    let is_older =
-        root.get("heat_template_version").is_none() && older::VERSIONS.iter().any(is_older);
-    // Every node takes at least one byte of JSON, so a larger tree need not be converted.
-    let may_fit = root.span() as usize <= OLDER_BYTES;
-    let text = (is_older && may_fit).then(|| json(root).to_string())?;
-    (text.len() <= OLDER_BYTES).then_some(text)
-}
-
 fn read(text: &str, limits: &Limits) -> Result<Tree, String> {
     Tree::read(text, limits).map_err(|error| {
         let position = error.position;
@@ -114,25 +97,6 @@ fn read(text: &str, limits: &Limits) -> Result<Tree, String> {
             position.line, position.column, error.message
         )
     })
-}
-
-fn json(node: NodeRef<'_>) -> Json {
-    match node.kind() {
-        NodeKind::Null => Json::Null,
-        NodeKind::Bool(flag) => Json::Bool(flag),
-        NodeKind::Int | NodeKind::Float => match node.number() {
-            Some(number) => Json::Number(number),
-            // One that JSON has no number for.
-            None => node.written().into(),
-        },
-        NodeKind::Text => node.written().into(),
-        NodeKind::List => node.items().into_iter().flatten().map(json).collect(),
-        NodeKind::Map => {
-            let entries = node.entries().into_iter().flatten();
-            let entries = entries.map(|entry| (entry.name().to_owned(), json(entry.value)));
-            Json::Object(entries.collect::<Map<String, Json>>())
-        }
-    }
 }
 
 #[cfg(test)]

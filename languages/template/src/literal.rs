@@ -1,11 +1,11 @@
 //! Parts of a text that are plain data: their values, and their normal form as JSON. Knows no functions.
 
-use serde_json::Value as Json;
+use anneal_definition::body::{write_number, write_text};
+use anneal_definition::problem::{Collector, Reported, SourceId};
+use anneal_definition::value::{Entries, Value};
+use serde_json::{Map, Value as Json};
 
-use crate::body::{write_number, write_text};
-use crate::problem::{Collector, Reported, SourceId};
 use crate::tree::{NodeKind, NodeRef};
-use crate::value::{Entries, Value};
 
 /// Where a reader of a section tells its problems.
 pub(crate) struct Reporter<'c> {
@@ -179,5 +179,25 @@ pub(crate) fn write_json(node: NodeRef<'_>, written: &[u32], out: &mut String) {
             None => write_text(node.written(), out),
         },
         NodeKind::Text => write_text(node.written(), out),
+    }
+}
+
+/// Converts a node to JSON without interpreting functions.
+pub(crate) fn json(node: NodeRef<'_>) -> Json {
+    match node.kind() {
+        NodeKind::Null => Json::Null,
+        NodeKind::Bool(flag) => Json::Bool(flag),
+        NodeKind::Int | NodeKind::Float => match node.number() {
+            Some(number) => Json::Number(number),
+            // One that JSON has no number for.
+            None => node.written().into(),
+        },
+        NodeKind::Text => node.written().into(),
+        NodeKind::List => node.items().into_iter().flatten().map(json).collect(),
+        NodeKind::Map => {
+            let entries = node.entries().into_iter().flatten();
+            let entries = entries.map(|entry| (entry.name().to_owned(), json(entry.value)));
+            Json::Object(entries.collect::<Map<String, Json>>())
+        }
     }
 }

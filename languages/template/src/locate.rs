@@ -2,20 +2,12 @@
 //!
 //! Reads the text again: it is asked for when something is wrong, and not before.
 
-use crate::limits::Limits;
+use anneal_definition::problem::Collector;
+use anneal_definition::{Limits, Locator, Position, Step};
+
 use crate::literal::Reporter;
 use crate::older::in_todays_words;
-use crate::problem::{Collector, Position};
 use crate::tree::Tree;
-
-/// One step into a text.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Step<'p> {
-    /// To the value of a key.
-    Key(&'p str),
-    /// To an item of a list, from 0.
-    Item(usize),
-}
 
 /// The places in one text.
 #[derive(Debug)]
@@ -54,6 +46,12 @@ impl Places {
             }
         }
         Some(node.position())
+    }
+}
+
+impl Locator for Places {
+    fn find(&self, path: &[Step<'_>], needed: usize) -> Option<Position> {
+        Places::find(self, path, needed)
     }
 }
 

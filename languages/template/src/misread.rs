@@ -1,9 +1,10 @@
 //! Words and numbers that stand without quotes and are something else to YAML than to most people: `NO`, `0644`, `12:30`, `1.10`.
 //! Knows scalars, not what they are for.
 
-use crate::problem::Position;
+use anneal_definition::value::{Value, float_text, number_text};
+use anneal_definition::{Kind, Position, PropertySchema};
+
 use crate::tree::{NodeKind, NodeRef};
-use crate::value::{Value, float_text, number_text};
 
 /// What is wanted where a scalar stands, from what is misread most to what is misread least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -165,11 +166,25 @@ fn look(node: NodeRef<'_>, path: &mut Vec<String>, found: &mut Vec<Misread>) {
     }
 }
 
+/// What is wanted of a word or number without quotes.
+pub(crate) fn wanted(schema: &PropertySchema) -> Wanted {
+    let is_text = |kind: &Kind| matches!(kind, Kind::String | Kind::List | Kind::Map);
+    if schema.kinds.is_empty() || schema.kinds.contains(&Kind::Any) {
+        Wanted::Anything
+    } else if !schema.kinds.contains(&Kind::String) {
+        Wanted::Number
+    } else if schema.kinds.iter().all(is_text) {
+        Wanted::Text
+    } else {
+        Wanted::Anything
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::Limits;
     use crate::tree::Tree;
+    use anneal_definition::Limits;
 
     fn surprises(text: &str) -> Option<Wanted> {
         let tree = Tree::read(&format!("a: {text}\n"), &Limits::default()).unwrap();

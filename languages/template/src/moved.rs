@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use anneal_definition::Moved;
+
 use crate::literal::Reporter;
 use crate::tree::{Entry, NodeKind, NodeRef};
-
-/// The name now, by the names before.
-pub type Moved = BTreeMap<String, String>;
 
 /// Reads the section. `declared`: the resources that the text declares.
 pub(crate) fn moved<'t>(

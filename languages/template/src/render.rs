@@ -1,22 +1,13 @@
 //! The stored template as YAML text: what compiles again to the very same. Knows no meaning.
 
-use crate::body::write_text;
-use crate::limits::Limits;
+use anneal_definition::body::write_text;
+use anneal_definition::nested::is_nested;
+use anneal_definition::{Limits, RenderError};
+
+use crate::compile::provider::is_secret_name;
 use crate::literal::write_json;
-use crate::nested::is_nested;
-use crate::provider::is_secret_name;
 use crate::scalar::{self, Scalar};
 use crate::tree::{Entry, NodeKind, NodeRef, Tree};
-
-/// A stored text is not what a compilation wrote. Never the user's fault.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the stored text of {of} cannot be read: {message}")]
-pub struct RenderError {
-    /// Whose.
-    pub of: String,
-    /// Why.
-    pub message: String,
-}
 
 /// Spaces per level.
 const INDENT: usize = 2;

@@ -3,10 +3,13 @@
 
 use std::sync::Arc;
 
+use anneal_definition::{
+    Delegated, ParameterValues,
+    provider::{HOSTED, ProviderConfig},
+};
 use anneal_provider::TypeSchema;
 use anneal_statemachine::digest::Digest;
 use anneal_store::replica::Rows;
-use anneal_template::{Delegated, HOSTED, ParameterValues, ProviderConfig};
 use serde_json::Value;
 
 use super::secrets::texts_of;

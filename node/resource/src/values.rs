@@ -5,11 +5,11 @@
 
 use std::collections::BTreeMap;
 
+use anneal_definition::{Known, Lookup};
 use anneal_statemachine::command::{Input, Reference, Value};
 use anneal_statemachine::digest::{Digest, missing_value, value_digest};
 use anneal_statemachine::id::Text;
 use anneal_statemachine::row::AttributeRow;
-use anneal_template::{Known, Lookup};
 use bytes::Bytes;
 use serde_json::Value as Json;
 

@@ -74,7 +74,7 @@ pub struct Config {
     /// How long actions may run on when it is asked to stop.
     pub drain_timeout: Duration,
     /// The bounds of templates that it takes while it leads.
-    pub limits: anneal_template::Limits,
+    pub limits: anneal_definition::Limits,
     /// Backups that it makes by itself.
     pub backups: Option<Backups>,
     /// Memory that it may take; `None`: as much as the machine gives.
@@ -108,7 +108,7 @@ impl Config {
             raise_level_after: Some(RAISE_LEVEL_AFTER),
             history: HistoryLimits::default(),
             drain_timeout: DRAIN_TIMEOUT,
-            limits: anneal_template::Limits::default(),
+            limits: anneal_definition::Limits::default(),
             backups: None,
             memory_bytes: None,
         }

@@ -47,6 +47,7 @@ use anneal_store::{
     },
     types::MemberNode,
 };
+use anneal_template::Hot;
 use tokio::{
     sync::{Notify, watch as channel},
     task::JoinHandle,
@@ -246,6 +247,7 @@ impl Member {
             encryption,
             replica,
             providers,
+            frontend: Arc::new(Hot),
             address,
             before: identity.before.clone().into(),
             draining: channel::Sender::new(false),

@@ -11,6 +11,7 @@ use anneal_planner::{
     submit::{Compiler, Pool},
     submitter::Submitter,
 };
+use anneal_definition::Frontend;
 use anneal_provider::Registry;
 use anneal_runtime::{
     dispatch::Revise,
@@ -32,6 +33,8 @@ pub struct Context {
     pub replica: Replica,
     /// Who carries actions out.
     pub providers: Registry,
+    /// The template language of all stacks.
+    pub frontend: Arc<dyn Frontend>,
     /// What the member was told.
     pub config: Arc<Config>,
     /// What is written to disk is encrypted with this.
@@ -58,7 +61,10 @@ pub(super) async fn start(
     context: &Context,
     routes: &mut RoutesBuilder,
 ) -> Result<Vec<Arc<dyn Part>>, String> {
-    let mut compiler = Compiler::new(Arc::new(context.providers.clone()));
+    let mut compiler = Compiler::new(
+        Arc::clone(&context.frontend),
+        Arc::new(context.providers.clone()),
+    );
     compiler.limits = Arc::new(context.config.limits.clone());
     let memory = Pool::of(Machine::here(context.config.memory_bytes));
     let submitter = Submitter::new(context.replica.clone(), compiler).with_memory(memory);

@@ -105,7 +105,10 @@ async fn going_back_keeps_the_key_of_now() {
         until_converged(&member, stack).await;
     }
     world.calls();
-    let compiler = Compiler::new(Arc::new(member.context().providers.clone()));
+    let compiler = Compiler::new(
+        Arc::clone(&member.context().frontend),
+        Arc::new(member.context().providers.clone()),
+    );
     let asked = Asked {
         request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
         namespace: "default".into(),

@@ -44,7 +44,7 @@ const THREADS: [(&str, &str); 4] = [
 ];
 
 /// What a function's name holds, and its stage. The first one counts.
-const FUNCTIONS: [(&str, &str); 23] = [
+const FUNCTIONS: [(&str, &str); 25] = [
     ("codec::command::decode", "apply: decode"),
     ("codec::row::encode", "apply: encode rows"),
     ("codec::event::encode", "apply: encode rows"),
@@ -62,6 +62,8 @@ const FUNCTIONS: [(&str, &str); 23] = [
     ("codec::command::encode", "propose"),
     ("anneal_planner::submitter::propose", "propose"),
     ("anneal_template::", "compile"),
+    ("anneal_yaql::", "compile"),
+    ("anneal_definition::", "compile"),
     ("anneal_planner::submit", "compile"),
     ("anneal_api::service", "client's requests"),
     ("anneal_store::network", "replicate"),

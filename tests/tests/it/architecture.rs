@@ -12,7 +12,9 @@ const ARROWS: [(&str, &[&str]); 25] = [
     ("proto", &[]),
     ("common/seal", &[]),
     ("statemachine", &[]),
-    ("languages/template", &[]),
+    ("languages/definition", &[]),
+    ("languages/yaql", &["anneal-definition"]),
+    ("languages/template", &["anneal-definition", "anneal-yaql"]),
     ("providers/provider", &["anneal-seal"]),
     ("providers/openstack", &["anneal-provider"]),
     ("providers/terraform", &["anneal-provider"]),
@@ -234,7 +236,12 @@ fn dependencies_follow_the_arrows() {
 #[test]
 fn the_pure_crates_stay_pure() {
     let mut broken = Vec::new();
-    for dir in ["statemachine", "languages/template"] {
+    for dir in [
+        "statemachine",
+        "languages/definition",
+        "languages/template",
+        "languages/yaql",
+    ] {
         for path in sources(&root().join(dir).join("src")) {
             let text = fs::read_to_string(&path).expect("a source file");
             let lookup_only = text.contains("lookup only: it has no iteration");

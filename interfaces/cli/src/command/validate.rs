@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anneal_client::v1;
 use anneal_node::machine::Machine;
 use anneal_node::submit::{Compiler, Pool, Received, Refused, Text};
-use anneal_template::Limits;
+use anneal_template::{Hot, Limits};
 use clap::Args;
 use tokio::runtime::Handle;
 
@@ -111,7 +111,7 @@ fn check(
     limits: &Limits,
     problems: &mut Vec<v1::Problem>,
 ) -> Checked {
-    let mut compiler = Compiler::new(Arc::new(providers::registry()));
+    let mut compiler = Compiler::new(Arc::new(Hot), Arc::new(providers::registry()));
     compiler.limits = Arc::new(limits.clone());
     let received = received(gathered, stack, namespace);
     // Providers are asked as on a member, where this is not done on an async thread either.
@@ -119,7 +119,7 @@ fn check(
         let mut validated = compiler.validate(&received)?;
         let questions = std::mem::take(&mut validated.questions);
         let answers = Handle::current().block_on(questions.answers());
-        let told = answers.told(&received.document.data, limits)?;
+        let told = answers.told(&Hot, &received.document.data, limits)?;
         validated.warnings.extend(told);
         Ok(validated)
     });

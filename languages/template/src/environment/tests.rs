@@ -1,6 +1,7 @@
+use anneal_definition::Limits;
+use anneal_definition::problem::Collector;
+
 use super::*;
-use crate::limits::Limits;
-use crate::problem::Collector;
 use crate::tree::Tree;
 
 fn merged(texts: &[&str]) -> Result<Environment, String> {
@@ -55,12 +56,12 @@ fn hooks_and_restricted_actions_hold_for_every_name_that_fits() {
     let environment = environment.unwrap();
     let again = merged(&[&environment.normal_form()]).unwrap();
     assert_eq!(again.normal_form(), environment.normal_form());
-    let mut web = crate::definition::Meta::default();
+    let mut web = anneal_definition::Meta::default();
     again.registry.guards.fill("web", &mut web);
     let hooks: Vec<&str> = web.hooks.iter().map(String::as_str).collect();
     assert_eq!(hooks, ["post-delete", "pre-create", "pre-update"]);
     assert_eq!(web.restricted_actions.len(), 2);
-    let mut db = crate::definition::Meta::default();
+    let mut db = anneal_definition::Meta::default();
     again.registry.guards.fill("db", &mut db);
     assert_eq!((db.hooks.len(), db.restricted_actions.len()), (1, 0));
 }

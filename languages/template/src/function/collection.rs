@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{ResultSize, same};
-use crate::limits::Limits;
-use crate::value::{Entries, Value, json_text, number_text};
+use anneal_definition::Limits;
+use anneal_definition::value::{Entries, Value, json_text, number_text};
+
+use super::ResultSize;
+use crate::coercion::same;
 
 pub(super) fn check_list(arguments: &Value) -> Result<(), String> {
     match arguments {

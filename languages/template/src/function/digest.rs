@@ -1,8 +1,7 @@
 //! `digest`.
 
+use anneal_definition::value::Value;
 use sha2::Digest;
-
-use crate::value::Value;
 
 const ALGORITHMS: &[&str] = &["md5", "sha1", "sha224", "sha256", "sha384", "sha512"];
 

@@ -1,6 +1,6 @@
 //! `make_url`.
 
-use crate::value::{Entries, Value, json_text, number_text};
+use anneal_definition::value::{Entries, Value, json_text, number_text};
 
 const PARTS: &[&str] = &[
     "scheme", "username", "password", "host", "port", "path", "query", "fragment",

@@ -15,11 +15,11 @@ mod query;
 mod repeat;
 mod text;
 
-use crate::budget::{self, Charged};
-use crate::limits::Limits;
-use crate::value::Value;
+use anneal_definition::budget::{self, Charged};
+use anneal_definition::value::{Callee, Value};
+use anneal_definition::{Limits, body};
 
-pub(crate) use path::{select, select_parameter};
+pub(crate) use path::{of_kind, select, select_parameter};
 use text::Strictness;
 
 /// Makes [`Function`] and [`TABLE`] of a row for each function: what it is called here and in templates, what checks the
@@ -155,18 +155,33 @@ impl Function {
         )
     }
 
-    /// Whether the order of keys has a meaning in what stands under this key of its arguments.
-    pub(crate) fn keeps_order(self, key: &str) -> bool {
-        matches!(
-            (self, key),
-            (Self::Repeat, "for_each") | (Self::MakeUrl, "query")
-        )
+    /// Returns the arguments in which the order of keys is significant.
+    fn ordered_arguments(self) -> &'static [&'static str] {
+        match self {
+            Self::Repeat => &["for_each"],
+            Self::MakeUrl => &["query"],
+            _ => &[],
+        }
     }
 
     /// All names, for suggestions.
     pub(crate) fn names() -> impl Iterator<Item = &'static str> {
         TABLE.iter().map(|row| row.name)
     }
+}
+
+impl From<Function> for Callee {
+    fn from(function: Function) -> Self {
+        Self {
+            name: function.name(),
+            ordered_arguments: function.ordered_arguments(),
+        }
+    }
+}
+
+/// Resolves the function names in a body that was compiled from HOT.
+pub(crate) fn resolve(name: &str) -> Option<Callee> {
+    Function::in_body(name).map(Callee::from)
 }
 
 /// What there is instead of one of CloudFormation's functions.
@@ -261,7 +276,7 @@ pub(crate) fn check_depth(result: &Value, limits: &Limits) -> Result<(), String>
     /// Twice the depth of a definition, because an outer function may select a part of the result.
     const MAX_LEVELS: usize = 256;
     let limit = limits.nesting.max(MAX_LEVELS);
-    match crate::body::levels(result) > limit {
+    match body::levels(result) > limit {
         true => Err(format!("the result is nested deeper than {limit} levels")),
         false => Ok(()),
     }
@@ -308,31 +323,6 @@ fn without_quoted(message: &str) -> String {
         }
     }
     shown
-}
-
-/// Whether two values are equal as Python has it: `1`, `1.0` and true are.
-pub(crate) fn same(a: &Value, b: &Value) -> bool {
-    let number = |value: &Value| match value {
-        Value::Bool(flag) => Some(f64::from(u8::from(*flag))),
-        Value::Number(number) => number.as_f64(),
-        _ => None,
-    };
-    let (a, b) = (a.unmarked().0, b.unmarked().0);
-    match (a, b) {
-        (Value::Number(x), Value::Number(y)) if !x.is_f64() && !y.is_f64() => x == y,
-        (Value::List(x), Value::List(y)) => {
-            x.len() == y.len() && x.iter().zip(y).all(|(x, y)| same(x, y))
-        }
-        (Value::Map(x), Value::Map(y)) => {
-            x.len() == y.len()
-                && x.iter()
-                    .all(|(key, value)| y.get(key).is_some_and(|other| same(value, other)))
-        }
-        _ => match (number(a), number(b)) {
-            (Some(x), Some(y)) => x == y,
-            _ => a == b,
-        },
-    }
 }
 
 #[cfg(test)]

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::budget;
-use crate::limits::Limits;
+use anneal_definition::value::{Entries, Value};
+use anneal_definition::{Limits, budget};
+
 use crate::tree::Tree;
-use crate::value::{Entries, Value};
 
 pub(super) fn check_select(arguments: &Value) -> Result<(), String> {
     match arguments {

@@ -1,7 +1,9 @@
 //! Walking into lists and maps by the path components of `get_attr` and `get_param`.
 
-use crate::parameter;
-use crate::value::Value;
+use anneal_definition::value::{Entries, Value};
+
+use super::Function;
+use crate::parameter::{self, KINDS, ParameterKind};
 
 /// What is at the end of the path; null if there is nothing, as `get_attr` has it.
 pub(crate) fn select(value: &Value, path: &[Value]) -> Value {
@@ -64,4 +66,18 @@ fn index(component: &Value, length: usize) -> Option<usize> {
     } else {
         usize::try_from(number).ok()
     }
+}
+
+/// A value that waits for a resource, read as a parameter of this kind once it is there.
+pub(crate) fn of_kind(value: Value, kind: ParameterKind) -> Value {
+    // Text is what properties make of it.
+    let Some((word, _)) = KINDS
+        .iter()
+        .find(|(_, known)| *known == kind && kind != ParameterKind::String)
+    else {
+        return value;
+    };
+    let parts = [("type", Value::Text((*word).to_owned())), ("value", value)];
+    let parts = parts.map(|(name, part)| (name.to_owned(), part));
+    Value::call(Function::GetParam, Value::Map(Entries::from_iter(parts)))
 }

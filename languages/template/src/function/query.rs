@@ -1,8 +1,7 @@
 //! `yaql`: an expression over data.
 
-use crate::limits::Limits;
-use crate::value::Value;
-use crate::yaql;
+use anneal_definition::Limits;
+use anneal_definition::value::Value;
 
 const FORM: &str = "takes a map of expression and data";
 
@@ -17,7 +16,7 @@ pub(super) fn check(arguments: &Value) -> Result<(), String> {
         return Err(format!("{FORM}, not of {other:?}"));
     }
     match entries.get("expression").map(|given| given.unmarked().0) {
-        Some(Value::Text(expression)) => yaql::check(expression),
+        Some(Value::Text(expression)) => anneal_yaql::check(expression),
         Some(Value::Call(_) | Value::Unknown) => Ok(()),
         Some(other) => Err(format!(
             "the expression must be a string, not {}; quote it",
@@ -34,5 +33,5 @@ pub(super) fn evaluate(arguments: &Value, limits: &Limits) -> Result<Value, Stri
     let Some(Value::Text(expression)) = entries.get("expression") else {
         return Err(FORM.to_owned());
     };
-    yaql::evaluate(expression, entries.get("data").unwrap_or(&no_data), limits)
+    anneal_yaql::evaluate(expression, entries.get("data").unwrap_or(&no_data), limits)
 }

@@ -1,9 +1,10 @@
 //! `repeat`.
 
+use anneal_definition::Limits;
+use anneal_definition::budget::{self, KEYS_PER_STEP};
+use anneal_definition::value::{Entries, Value, json_text, number_text};
+
 use super::ResultSize;
-use crate::budget::{self, KEYS_PER_STEP};
-use crate::limits::Limits;
-use crate::value::{Entries, Value, json_text, number_text};
 
 pub(super) fn check(arguments: &Value) -> Result<(), String> {
     let form = || "takes a map of template and for_each".to_owned();

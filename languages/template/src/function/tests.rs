@@ -1,10 +1,10 @@
 //! Each function as Heat computes it.
 
+use anneal_definition::Limits;
+use anneal_definition::value::Value;
 use serde_json::{Value as Json, json};
 
 use super::{Function, apply, misspelt};
-use crate::limits::Limits;
-use crate::value::Value;
 
 fn computed(name: &str, arguments: Json) -> Result<Json, String> {
     let function = Function::named(name).expect("a function");

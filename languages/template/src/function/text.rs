@@ -1,8 +1,7 @@
 //! Functions that make text: `str_replace` and its strict kin, `list_join`, `str_split`.
 
-use crate::budget::{self, Exhausted};
-use crate::limits::Limits;
-use crate::value::{Entries, Value, json_text, number_text};
+use anneal_definition::value::{Entries, Value, json_text, number_text};
+use anneal_definition::{Exhausted, Limits, budget};
 
 /// Bytes that a replacement may look through: length of the template times number of placeholders. Some
 /// seconds of work.

@@ -1,7 +1,8 @@
 //! CloudFormation's functions, each by what it is called today.
 
+use anneal_definition::budget::{self, KEYS_PER_STEP};
+
 use super::Translator;
-use crate::budget::{self, KEYS_PER_STEP};
 use crate::tree::{Entry, NodeKind, NodeRef};
 
 /// What Heat says for `AWS::Region`, which means nothing in OpenStack.

@@ -1,8 +1,9 @@
 //! The sections of a CloudFormation template, and what is in them, by what they are called today.
 
+use anneal_definition::problem::nearest;
+
 use super::Translator;
 use crate::literal::Reporter;
-use crate::problem::nearest;
 use crate::tree::{Entry, NodeKind, NodeRef};
 
 /// What tells that a template is one, and which version of the form there is.

@@ -9,10 +9,11 @@ mod cloudformation;
 
 use std::collections::BTreeSet;
 
+use anneal_definition::Limits;
+
 pub(crate) use cloudformation::VERSIONS;
 
-use crate::limits::Limits;
-use crate::literal::Reporter;
+use crate::literal::{Reporter, json};
 use crate::tree::{NodeKind, NodeRef, Rewriter, Tree};
 
 /// The version of HOT that had CloudFormation's functions.
@@ -117,6 +118,20 @@ impl<'t> Translator<'t> {
         }
         self.out.close(open, node.len());
     }
+}
+
+/// The most that is kept of a template beside what it says in today's words: as much as Heat takes.
+const OLDER_BYTES: usize = 1 << 20;
+
+/// A template of CloudFormation's as JSON; `None`: it is none, or too large.
+pub(crate) fn older_text(tree: &Tree) -> Option<String> {
+    let root = tree.root();
+    let is_older = |(key, _): &(&str, &str)| root.get(key).is_some();
+    let is_older = root.get("heat_template_version").is_none() && VERSIONS.iter().any(is_older);
+    // Every node takes at least one byte of JSON, so a larger tree need not be converted.
+    let may_fit = root.span() as usize <= OLDER_BYTES;
+    let text = (is_older && may_fit).then(|| json(root).to_string())?;
+    (text.len() <= OLDER_BYTES).then_some(text)
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
+use anneal_definition::problem::Collector;
+
 use super::*;
 use crate::literal::write_json;
-use crate::problem::Collector;
 
 /// The template as JSON in today's words, or what is wrong with it.
 fn said(text: &str) -> String {

@@ -1,11 +1,11 @@
 //! Reads the `parameters` and `parameter_groups` sections of a template.
 
+use anneal_definition::pattern::Pattern;
+use anneal_definition::{Constraint, budget};
+
 use super::{Declaration, KINDS, ParameterConstraint, ParameterKind};
-use crate::budget;
 use crate::literal::Reporter;
 use crate::misread::Misread;
-use crate::pattern::Pattern;
-use crate::schema::Constraint;
 use crate::tree::{Entry, NodeKind, NodeRef};
 
 const KEYS: &[&str] = &[
@@ -321,7 +321,7 @@ fn numbers(
             return None;
         };
         let number = match entry.value.kind() {
-            NodeKind::Text => crate::fit::number_of(entry.value.written()),
+            NodeKind::Text => crate::coercion::number_of(entry.value.written()),
             _ => entry.value.number(),
         };
         let Some(number) = number.and_then(|number| number.as_f64()) else {

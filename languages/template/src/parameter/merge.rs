@@ -2,7 +2,7 @@
 
 use super::resolve::coerced;
 use super::{Declaration, ParameterKind};
-use crate::value::{Entries, Value, number_text};
+use anneal_definition::value::{Entries, Value, number_text};
 use serde_json::{Number, Value as Json};
 
 /// What becomes of a parameter's value when a later environment gives another one.

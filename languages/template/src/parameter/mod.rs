@@ -4,16 +4,15 @@ mod declare;
 mod merge;
 mod resolve;
 
+use anneal_definition::{Constraint, Position};
 use serde_json::Value as Json;
 
 use crate::misread::{Misread, Wanted};
-use crate::problem::Position;
-use crate::schema::Constraint;
 use crate::tree::Entry;
 
 pub(crate) use declare::{check_groups, declarations};
 pub(crate) use merge::{Strategy, merged};
-pub(crate) use resolve::{Given, Parameters, of_kind, read_as, resolve_into};
+pub(crate) use resolve::{Given, Parameters, read_as, resolve_into};
 
 /// Names that a template may use without declaring them.
 pub(crate) const STACK_NAME: &str = "OS::stack_name";
@@ -52,7 +51,7 @@ impl ParameterKind {
 }
 
 /// The words for the kinds.
-const KINDS: &[(&str, ParameterKind)] = &[
+pub(crate) const KINDS: &[(&str, ParameterKind)] = &[
     ("string", ParameterKind::String),
     ("number", ParameterKind::Number),
     ("comma_delimited_list", ParameterKind::CommaDelimitedList),

@@ -2,20 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use anneal_definition::budget::{self, KEYS_PER_STEP};
+use anneal_definition::problem::{Collector, SourceId};
+use anneal_definition::value::{Value, json_weight, number_text};
+use anneal_definition::{
+    Constraint, CustomCheck, ParameterValue, ParameterValues, Position, text_constraints,
+};
 use serde_json::Value as Json;
 
 use super::{Declaration, KINDS, ParameterKind};
-use crate::budget::{self, KEYS_PER_STEP};
+use crate::coercion::{flag_of, number_of};
 use crate::constraint;
-use crate::definition::{CustomCheck, ParameterValue, ParameterValues};
-use crate::fit::{flag_of, number_of};
-use crate::function::Function;
 use crate::misread::Misread;
-use crate::problem::{Collector, Position, SourceId};
 use crate::scalar::{self, Scalar};
-use crate::schema::Constraint;
-use crate::text_constraint::text_constraints;
-use crate::value::{Entries, Value, json_weight, number_text};
 
 /// A value that someone gave, and where.
 #[derive(Clone, Debug)]
@@ -117,20 +116,6 @@ impl Parameters {
             .filter_map(|(name, value)| value.map(|value| (name, value)))
             .collect()
     }
-}
-
-/// A value that waits for a resource, read as a parameter of this kind once it is there.
-pub(crate) fn of_kind(value: Value, kind: ParameterKind) -> Value {
-    // Text is what properties make of it.
-    let Some((word, _)) = KINDS
-        .iter()
-        .find(|(_, known)| *known == kind && kind != ParameterKind::String)
-    else {
-        return value;
-    };
-    let parts = [("type", Value::Text((*word).to_owned())), ("value", value)];
-    let parts = parts.map(|(name, part)| (name.to_owned(), part));
-    Value::call(Function::GetParam, Value::Map(Entries::from_iter(parts)))
 }
 
 /// Reads a value as a parameter of the kind with this word.

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use anneal_definition::problem::Collector;
+use anneal_definition::{Limits, ParameterValue, ParameterValues, Problem};
 use serde_json::{Value as Json, json};
 
 use super::{Given, Parameters, declarations, resolve_into};
-use crate::definition::{ParameterValue, ParameterValues};
-use crate::limits::Limits;
 use crate::literal::Reporter;
-use crate::problem::{Collector, Problem};
 use crate::tree::Tree;
 
 fn resolved(

@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::definition::CompiledResource;
-use crate::order::{needed, tell_circle};
-use crate::problem::{Collector, Position, SourceId};
-use crate::stack_view::StackView;
+use anneal_definition::order::{needed, tell_circle};
+use anneal_definition::problem::{Collector, SourceId};
+use anneal_definition::{CompiledResource, Position, StackView};
+
 use crate::tree::NodeRef;
 
 /// Tells every circle that a new edge of the compiled resources closes.

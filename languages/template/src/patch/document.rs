@@ -2,17 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use anneal_definition::body::write_text;
+use anneal_definition::problem::{Collector, SourceId};
+use anneal_definition::{Moved, ParameterValues, StackView};
 use serde_json::Value as Json;
 
 use super::write_json;
-use crate::body::write_text;
-use crate::definition::ParameterValues;
 use crate::environment::{self, Environment};
 use crate::literal::Reporter;
-use crate::moved::{Moved, moved};
+use crate::moved::moved;
 use crate::parameter::{self, Given, Parameters};
-use crate::problem::{Collector, SourceId};
-use crate::stack_view::StackView;
 use crate::tree::{Entry, NodeKind, NodeRef};
 
 const SECTIONS: &[&str] = &["resources", "remove", "moved", "parameters", "outputs"];

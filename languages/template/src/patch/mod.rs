@@ -8,83 +8,35 @@ mod touched;
 mod unwritten;
 mod whole;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use crate::budget;
-use crate::compile::{Nobody, SourceText, decide, finish, read};
-use crate::condition::Conditions;
-use crate::definition::{
-    CompiledOutput, CompiledResource, CustomCheck, Files, Head, ParameterValues,
+use anneal_definition::order::in_order;
+use anneal_definition::problem::{Collector, SourceId};
+use anneal_definition::provider::keep_provider_secrets;
+use anneal_definition::{
+    CompiledOutput, CompiledPatch, CompiledResource, Delegated, Files, Head, ParameterValues,
+    PatchInput, Problems, budget,
 };
-use crate::delegated::Delegated;
+
+use crate::compile::condition::Conditions;
+use crate::compile::fold::{Scope, Uses};
+use crate::compile::nested::Level;
+use crate::compile::provider::{Providers, providers};
+use crate::compile::resource::{Outline, ResourceCompiler, Surroundings};
+use crate::compile::{Nobody, decide, output};
 use crate::environment::Environment;
-use crate::fold::{Scope, Uses};
 use crate::head;
-use crate::limits::Limits;
 use crate::literal::{Reporter, write_json};
-use crate::moved::Moved;
-use crate::nested::Level;
-use crate::order::in_order;
-use crate::output;
 use crate::parameter::Parameters;
-use crate::problem::{Collector, Problem, Problems, SourceId};
-use crate::provider::{Providers, keep_provider_secrets, providers};
-use crate::resource::{Outline, ResourceCompiler, Surroundings};
-use crate::schema::Catalog;
-use crate::stack_view::StackView;
+use crate::source::{finish, read};
 use crate::tree::{Entry, NodeKind, Tree};
 use crate::unwritten::Rules;
 
-pub use whole::{StoredText, WholeText, needs_whole, patched};
+pub use whole::{needs_whole, patched};
 
 use document::Document;
 use overlay::Overlay;
 use touched::Touched;
-
-/// What the compilation of a patch looks at.
-#[derive(Clone, Copy)]
-pub struct PatchInput<'a> {
-    /// Name of the stack (`OS::stack_name`).
-    pub stack_name: &'a str,
-    /// Namespace of the stack (`OS::project_id`).
-    pub namespace: &'a str,
-    /// The stored stack.
-    pub view: &'a dyn StackView,
-    /// The patch document: any of `resources`, `remove`, `moved`, `parameters`, `outputs`.
-    pub patch: SourceText<'a>,
-    /// Parameters given beside the document; they win over those in it. Null is back to the default.
-    pub parameters: &'a BTreeMap<String, serde_json::Value>,
-    /// Contents of the files that the document includes.
-    pub files: &'a Files,
-    /// As in [`Input`](crate::Input).
-    pub delegated: Option<&'a Delegated>,
-    /// The resource types that exist.
-    pub catalog: &'a dyn Catalog,
-    /// The bounds.
-    pub limits: &'a Limits,
-}
-
-/// A patch, compiled: what becomes of the stack.
-#[derive(Clone, Debug, PartialEq)]
-pub struct CompiledPatch {
-    /// Resources that the document sets, and those that had to be compiled anew because of it, what is
-    /// needed first. Some may be as they were.
-    pub resources: Vec<CompiledResource>,
-    /// Resources that go; sorted.
-    pub removed: Vec<String>,
-    /// The new head, if it changed.
-    pub head: Option<Head>,
-    /// All parameter values, if any changed.
-    pub parameters: Option<ParameterValues>,
-    /// Which resources have what was made under other names.
-    pub moved: Moved,
-    /// All outputs by name, compiled anew.
-    pub outputs: Vec<CompiledOutput>,
-    /// What the caller has to check of the parameters that the patch gives.
-    pub custom_checks: Vec<CustomCheck>,
-    /// What is odd but not wrong.
-    pub warnings: Vec<Problem>,
-}
 
 /// Compiles a patch document, or tells all that is wrong.
 pub fn compile_patch(input: &PatchInput<'_>) -> Result<CompiledPatch, Problems> {
@@ -460,7 +412,7 @@ impl<'a> Stack<'a> {
 /// JSON of a stored fragment as a map of one.
 fn as_map_of_one(name: &str, text: &str) -> String {
     let mut map = String::from("{");
-    crate::body::write_text(name, &mut map);
+    anneal_definition::body::write_text(name, &mut map);
     map.push(':');
     map.push_str(text);
     map.push('}');

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::fold::{Neighbour, Neighbours};
-use crate::lookup::LookupTable;
-use crate::problem::Position;
-use crate::resource::Outline;
-use crate::schema::Catalog;
-use crate::stack_view::StackView;
+use anneal_definition::lookup::LookupTable;
+use anneal_definition::{Catalog, Position, StackView};
+
+use crate::compile::fold::{Neighbour, Neighbours};
+use crate::compile::resource::Outline;
 use crate::tree::NodeRef;
 
 pub(super) struct Overlay<'x, 't, 'a> {

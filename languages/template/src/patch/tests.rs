@@ -5,16 +5,16 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use anneal_definition::{
+    AttributeSchema, ComesAfter, Compiled, Files, Fragment, Head, Input, Known, Limits, Lookup,
+    MapCatalog, ParameterValues, SourceText, StackView, TypeSchema,
+};
 use serde_json::{Value as Json, json};
 
 use super::{CompiledPatch, PatchInput, compile_patch};
-use crate::compile::{Input, SourceText, compile};
-use crate::definition::{Compiled, Files, Fragment, Head, ParameterValues};
-use crate::evaluate::{Known, Lookup, evaluate_output};
-use crate::limits::Limits;
+use crate::compile::compile;
+use crate::evaluate::evaluate_output;
 use crate::render::render_template;
-use crate::schema::{AttributeSchema, ComesAfter, MapCatalog, TypeSchema};
-use crate::stack_view::StackView;
 
 fn catalog() -> MapCatalog {
     let any = TypeSchema {

@@ -3,12 +3,13 @@
 
 use std::collections::BTreeSet;
 
+use anneal_definition::problem::Collector;
+use anneal_definition::{Files, ParameterValues};
+
 use super::document::Document;
 use super::{Stack, StoredFragment, as_map_of_one, read};
-use crate::definition::{Files, ParameterValues};
+use crate::compile::resource::State;
 use crate::parameter::Parameters;
-use crate::problem::Collector;
-use crate::resource::State;
 
 #[derive(Default)]
 pub(super) struct Touched {

@@ -4,11 +4,11 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
+use anneal_definition::order::needed;
+use anneal_definition::{CompiledResource, body};
+
 use super::Stack;
 use super::circle::Edges;
-use crate::body;
-use crate::definition::CompiledResource;
-use crate::order::needed;
 use crate::tree::NodeRef;
 use crate::unwritten::{Bodies, Resource, TooMuch, depend};
 

@@ -3,40 +3,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use anneal_definition::nested::NESTED;
+use anneal_definition::problem::Collector;
+use anneal_definition::{Limits, ParameterValues, Problems, SourceText, StoredText, WholeText};
 use serde_json::Value as Json;
 
 use super::document::Document;
-use crate::compile::{SourceText, finish, read};
-use crate::definition::ParameterValues;
+use crate::compile::nested::nests;
 use crate::environment::Environment;
-use crate::limits::Limits;
 use crate::literal::Reporter;
-use crate::nested::{NESTED, nests};
-use crate::problem::{Collector, Problems};
 use crate::render::{indent, stored_tree, write_entry};
+use crate::source::{finish, read};
 use crate::tree::{Entry, NodeKind, NodeRef, Tree};
-
-/// A stack as it is stored.
-#[derive(Clone, Copy)]
-pub struct StoredText<'a> {
-    /// The text of its head.
-    pub head: &'a str,
-    /// The merged environments.
-    pub environment: &'a str,
-    /// The text of each resource, by name.
-    pub fragments: &'a BTreeMap<String, String>,
-    /// The parameter values.
-    pub parameters: &'a ParameterValues,
-}
-
-/// The whole of a stack, to be compiled.
-#[derive(Clone, Debug, PartialEq)]
-pub struct WholeText {
-    /// The template.
-    pub template: String,
-    /// The values that were given for its parameters.
-    pub parameters: BTreeMap<String, Json>,
-}
 
 /// Whether a patch has to be compiled with the whole of its stack.
 pub fn needs_whole(
@@ -202,7 +180,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::definition::ParameterValue;
+    use anneal_definition::ParameterValue;
 
     #[test]
     fn a_patch_stands_in_the_text_as_it_was_written() {

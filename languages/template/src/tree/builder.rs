@@ -2,11 +2,11 @@
 
 use std::ops::Range;
 
+use anneal_definition::budget::{self, Charged};
+use anneal_definition::lookup::LookupTable;
+use anneal_definition::{Limits, Position};
+
 use super::{Node, NodeKind, NodeRef, SyntaxError, Tree};
-use crate::budget::{self, Charged};
-use crate::limits::Limits;
-use crate::lookup::LookupTable;
-use crate::problem::Position;
 use crate::scalar::{self, Scalar};
 
 /// Below this many keys, comparing each with each is cheaper than hashing.

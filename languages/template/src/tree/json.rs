@@ -1,11 +1,11 @@
 //! Reads JSON, in one pass and with positions, without recursion. Knows nothing of YAML but that it takes a comma after the last
 //! item.
 
+use anneal_definition::{Limits, Position};
+
 use super::builder::Builder;
 use super::odd::odd_space;
 use super::{NodeKind, SyntaxError, Tree};
-use crate::limits::Limits;
-use crate::problem::Position;
 use crate::scalar::{self, Scalar};
 
 /// A text that starts like JSON but is not may be YAML's flow style, up to this many bytes.
@@ -220,7 +220,7 @@ impl Reader<'_, '_> {
         } else if let Some(number) = number {
             // YAML would not know `1e5` for a number: written out in a form that it does.
             self.builder.scalar(
-                &crate::value::float_text(number.as_f64().unwrap_or_default()),
+                &anneal_definition::value::float_text(number.as_f64().unwrap_or_default()),
                 true,
                 0,
                 position,

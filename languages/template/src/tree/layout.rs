@@ -2,8 +2,7 @@
 //! parser wants such lines indented and such a `-` quoted. Here the spaces and quotes are put in that mean nothing to
 //! PyYAML. Looks at brackets, quotes and columns, and knows nothing of what is between them.
 
-use crate::limits::Limits;
-use crate::problem::Position;
+use anneal_definition::{Limits, Position};
 
 /// Characters that were put in.
 #[derive(Clone, Copy, Debug)]

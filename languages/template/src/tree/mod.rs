@@ -11,10 +11,9 @@ mod odd;
 mod rewrite;
 mod yaml;
 
+use anneal_definition::{Limits, Position};
 use serde_json::Number;
 
-use crate::limits::Limits;
-use crate::problem::Position;
 use crate::scalar;
 
 pub(crate) use rewrite::Rewriter;

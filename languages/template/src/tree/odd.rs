@@ -1,7 +1,7 @@
 //! Characters that look like ones that mean something to YAML and JSON, and don't: word processors, web pages and chats put them
 //! into texts. Knows characters, not what the text is about.
 
-use crate::problem::Position;
+use anneal_definition::Position;
 
 /// A space that is none to YAML and JSON, by its name.
 pub(super) fn odd_space(c: char) -> Option<&'static str> {

@@ -1,8 +1,9 @@
 //! A tree made of another one, part by part: some are taken as they are, others are said anew at the same place in the text.
 //! Knows nodes, not what they mean.
 
+use anneal_definition::Position;
+
 use super::{Node, NodeKind, NodeRef, Tree};
-use crate::problem::Position;
 
 /// A tree that is being made.
 pub(crate) struct Rewriter<'t> {

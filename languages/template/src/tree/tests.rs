@@ -1,7 +1,8 @@
 //! Texts and their trees; hostile texts and their errors.
 
+use anneal_definition::Limits;
+
 use super::{NodeKind, NodeRef, Tree};
-use crate::limits::Limits;
 
 fn read(text: &str) -> Result<Tree, String> {
     let tree = Tree::read(text, &Limits::default());

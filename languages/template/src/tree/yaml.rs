@@ -1,13 +1,12 @@
 //! Reads YAML, event by event. The only place that knows the YAML parser.
 
+use anneal_definition::{Limits, Position};
 use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, Span, Tag};
 
 use super::builder::Builder;
 use super::layout::{Adjusted, unclosed_before};
 use super::odd::{odd_before, odd_in};
 use super::{NodeKind, SyntaxError, Tree};
-use crate::limits::Limits;
-use crate::problem::Position;
 
 /// What the parser says of lines that PyYAML takes as they stand.
 const LAYOUT_ERRORS: [&str; 7] = [
@@ -249,7 +248,7 @@ impl<'a> Reading<'a> {
             None if info == TOO_MANY_BRACKETS && self.nesting > BRACKETS_MOST => format!(
                 "more than {BRACKETS_MOST} levels of brackets, which are too many for YAML; in JSON, parameters and metadata may \
                  have more, but properties and outputs {} at most, whatever is allowed",
-                crate::body::LEVELS
+                anneal_definition::body::LEVELS
             ),
             None if info == TOO_MANY_BRACKETS => {
                 format!("nested deeper than {} levels", self.nesting)

@@ -6,11 +6,9 @@ mod spot;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::definition::{CompiledResource, Definition};
-use crate::limits::Limits;
-use crate::lookup::LookupTable;
-use crate::order::{by_name, needed, needs};
-use crate::schema::{Catalog, TypeSchema};
+use anneal_definition::lookup::LookupTable;
+use anneal_definition::order::{by_name, needed, needs};
+use anneal_definition::{Catalog, CompiledResource, Definition, Limits, TypeSchema};
 
 use spot::Spot;
 

@@ -3,9 +3,8 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
+use anneal_definition::body;
 use serde_json::Value as Json;
-
-use crate::body;
 
 /// Bytes of what is compared: ids, names, and references to resources are shorter.
 const SAID_BYTES: usize = 4096;

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::compile::{Input, SourceText, compile};
-use crate::definition::{Compiled, Files};
-use crate::limits::Limits;
-use crate::schema::{ComesAfter, MapCatalog, TypeSchema};
+use anneal_definition::{
+    ComesAfter, Compiled, Files, Input, Limits, MapCatalog, SourceText, TypeSchema,
+};
+
+use crate::compile::compile;
 
 const RULES: &[(&str, &str, &str, &str)] = &[
     ("Port", "network|network_id", "Subnet", "network|network_id"),

@@ -3,8 +3,8 @@
 
 use std::{fmt, sync::Arc};
 
+use anneal_definition::Delegated;
 pub use anneal_statemachine::access::{Grant, Role};
-use anneal_template::Delegated;
 use tonic::{
     Status, async_trait,
     codegen::http::{HeaderMap, HeaderValue, header::AUTHORIZATION},

@@ -21,7 +21,6 @@ use anneal_statemachine::{
     id::{InstanceId, ResourceId, StackId},
 };
 use anneal_store::replica::{Replica, Rows};
-use anneal_template::evaluate_partial;
 use tonic::{Code, Request, Response, Status};
 
 use super::{
@@ -280,7 +279,7 @@ fn secrets(api: &Api, rows: &Rows<'_>, printer: &Printer) -> io::Result<Vec<Stri
         .unwrap_or_default();
     let properties = serde_json::from_slice::<Properties>(&properties).unwrap_or_default();
     let definition = rows.definition(printer.object.definition)?;
-    let evaluated = definition.and_then(|it| evaluate_partial(&it.body, &values).ok());
+    let evaluated = definition.and_then(|it| api.frontend.evaluate_partial(&it.body, &values).ok());
     if let Some(evaluated) = evaluated {
         for made_from in [evaluated.properties, properties] {
             secrets.extend(texts_at(&made_from.into(), &evaluated.sensitive));

@@ -48,6 +48,7 @@ mod whole;
 use std::{path::PathBuf, sync::Arc};
 
 use anneal_planner::submitter::Submitter;
+use anneal_definition::Frontend;
 use anneal_proto::v1::{
     access_server::AccessServer, cluster_server::ClusterServer, events_server::EventsServer,
     resources_server::ResourcesServer, signals_server::SignalsServer, stacks_server::StacksServer,
@@ -69,6 +70,7 @@ const MESSAGE_LIMIT: usize = 4 * 1024 * 1024;
 pub(crate) struct Api {
     pub(crate) replica: Replica,
     pub(crate) registry: Arc<Registry>,
+    pub(crate) frontend: Arc<dyn Frontend>,
     pub(crate) submitter: Submitter,
     /// Observation, while this member leads.
     pub(crate) observer: tokio_watch::Receiver<Option<Observer>>,
@@ -118,6 +120,7 @@ pub fn mount(
     let api = Api {
         replica: context.replica,
         registry: Arc::new(context.providers),
+        frontend: Arc::clone(&context.frontend),
         submitter,
         observer,
         overviews: Overviews::default(),

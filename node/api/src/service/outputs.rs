@@ -4,11 +4,11 @@ use anneal_planner::submit::{
     evaluate_for_read,
     values::{Secret, StackValues, present},
 };
+use anneal_definition::{EvaluatedOutput, Evaluator, nested::Inside};
 use anneal_proto::{stored::v1 as stored, v1};
 use anneal_provider::Registry;
 use anneal_statemachine::id::StackId;
 use anneal_store::replica::Replica;
-use anneal_template::{EvaluatedOutput, Inside, Through, evaluate_output};
 
 use super::{
     mask::mask,
@@ -20,6 +20,7 @@ use crate::access::disclosure::Disclosure;
 pub(crate) struct Showing<'a> {
     pub(crate) replica: &'a Replica,
     pub(crate) registry: &'a Registry,
+    pub(crate) evaluator: &'a dyn Evaluator,
     pub(crate) stack: StackId,
     pub(crate) disclosure: Disclosure,
     /// Present if the caller may see no secrets.
@@ -142,11 +143,10 @@ impl Showing<'_> {
             values: &values,
         };
         let evaluated = match self.inside {
-            None => evaluate_output(&output.body, &values),
-            Some(inside) => {
-                let values = &values;
-                evaluate_output(&output.body, &Through { inside, values })
-            }
+            None => self.evaluator.evaluate_output(&output.body, &values),
+            Some(inside) => self
+                .evaluator
+                .evaluate_inside(&output.body, inside, &values),
         };
         evaluated.map_err(|error| error.to_string())
     }

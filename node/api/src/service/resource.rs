@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use anneal_planner::submit::values::{has_hidden_parameters, is_secret_by_type};
+use anneal_definition::body::external_id;
 use anneal_proto::v1;
 use anneal_provider::{Registry, shown_id};
 use anneal_statemachine::{
@@ -15,7 +16,6 @@ use anneal_statemachine::{
     view::{InstanceView, Phase},
 };
 use anneal_store::replica::{Replica, Rows};
-use anneal_template::external_id;
 
 use super::{
     mask::MASK,

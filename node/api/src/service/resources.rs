@@ -197,7 +197,15 @@ impl Resources for Api {
         };
         let stack = (self.find(Some(&reference)).await?, &*message.stack);
         let (resource, id) = (&message.name, &message.physical_id);
-        let reply = preview_import(&self.replica, &self.registry, stack, resource, id).await;
+        let reply = preview_import(
+            &*self.frontend,
+            &self.replica,
+            &self.registry,
+            stack,
+            resource,
+            id,
+        )
+        .await;
         reply.map(Response::new).map_err(refused)
     }
 

@@ -147,7 +147,7 @@ impl Api {
         };
         let definition = self.replica.definition(digest)?;
         let schema = self.registry.schema(&definition.type_name);
-        let given = given_properties(&definition.body, schema, &values)?;
+        let given = given_properties(&*self.frontend, &definition.body, schema, &values)?;
         Ok(Some(serde_json::Value::Object(given).to_string()))
     }
 }

@@ -1,5 +1,6 @@
 //! The `Signals` service: the outside tells resources something, and agents read what was told.
 
+use anneal_definition::nested::SCALING_POLICY;
 use anneal_heat::deployments_on;
 use anneal_planner::submit::{Refused, metadata, namespace, request_id};
 use anneal_proto::v1::{self, signals_client::SignalsClient, signals_server::Signals};
@@ -13,7 +14,6 @@ use anneal_statemachine::{
     row::Role,
 };
 use anneal_store::asked::{self, Asking};
-use anneal_template::SCALING_POLICY;
 use bytes::Bytes;
 use serde_json::{Map, Value};
 use tonic::{Code, Request, Response, Status};

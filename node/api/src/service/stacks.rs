@@ -86,6 +86,7 @@ impl Api {
         Showing {
             replica: &self.replica,
             registry: &self.registry,
+            evaluator: &*self.frontend,
             stack,
             disclosure,
             redactor: self.redactor(stack, disclosure),

@@ -1,6 +1,6 @@
 //! Values as they will be after a change, as far as a walk through it knows them by now.
 
-use anneal_template::{Known, Lookup};
+use anneal_definition::{Known, Lookup};
 
 use super::walk::Walk;
 use crate::submit::values::StackValues;

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use anneal_definition::Evaluator;
 use anneal_provider::{Registry, is_hosted};
 use anneal_resource::along::{Along, replacement};
 use anneal_statemachine::{
@@ -22,6 +23,7 @@ use crate::submit::Stored as _;
 /// # Errors
 /// Why that can't be told now. Nothing is to be deleted on a guess.
 pub fn replaced_along(
+    evaluator: &dyn Evaluator,
     registry: &Registry,
     replica: &Replica,
     stack: StackId,
@@ -35,7 +37,8 @@ pub fn replaced_along(
         return Ok(Along::default());
     };
     let mut ahead = Forecast {
-        walk: Walk::of_stored(registry, replica, Some(now)).map_err(|it| it.to_string())?,
+        walk: Walk::of_stored(evaluator, registry, replica, Some(now))
+            .map_err(|it| it.to_string())?,
         stack,
         begun: BTreeSet::from([resource.clone()]),
     };

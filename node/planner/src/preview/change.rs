@@ -2,10 +2,10 @@
 
 use std::{cell::Cell, collections::BTreeSet};
 
+use anneal_definition::PartlyEvaluated;
 use anneal_proto::v1;
 use anneal_provider::{TypeSchema, Values};
 use anneal_resource::secrets::{Secrets, carries};
-use anneal_template::PartlyEvaluated;
 use serde_json::Value as Json;
 
 /// Stands where a secret would.

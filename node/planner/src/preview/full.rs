@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use anneal_definition::Evaluator;
 use anneal_proto::v1;
 use anneal_provider::{PropertySchema, TypeSchema, Values};
 use anneal_statemachine::{
@@ -10,7 +11,6 @@ use anneal_statemachine::{
     id::{StackId, Text},
 };
 use anneal_store::replica::Replica;
-use anneal_template::{evaluate_partial, nests};
 use bytes::Bytes;
 use serde_json::Value as Json;
 
@@ -118,7 +118,7 @@ impl Declared {
                 .any(|other| other.starts_with(&below));
             let written = said.text["type"].as_str().unwrap_or_default();
             let is_nothing = said.body.is_none() || said.type_name == NESTED;
-            let stands_for_others = is_nothing && (has_others || nests(written));
+            let stands_for_others = is_nothing && (has_others || compiler.frontend.nests(written));
             if stands_for_others {
                 let own = v1::PreviewResource {
                     name: name.clone(),
@@ -142,7 +142,8 @@ impl Declared {
                     stack: stack.unwrap_or_default(),
                     secret: Secret::Any,
                 };
-                resource.values_json = Json::Object(properties(body, schema, &values)?).to_string();
+                let properties = properties(&*compiler.frontend, body, schema, &values)?;
+                resource.values_json = Json::Object(properties).to_string();
             }
         }
         Ok(found.into_values().collect())
@@ -206,6 +207,7 @@ fn text(fragment: &[u8]) -> Result<Json, Refused> {
 
 /// All that the type knows: as it is given, else its default. What is not known yet is null, what is secret is masked.
 fn properties(
+    evaluator: &dyn Evaluator,
     body: &[u8],
     schema: Option<&TypeSchema>,
     values: &StackValues<'_>,
@@ -218,7 +220,7 @@ fn properties(
             all.insert(property.name.clone(), default);
         }
     }
-    all.extend(given_properties(body, schema, values)?);
+    all.extend(given_properties(evaluator, body, schema, values)?);
     Ok(all)
 }
 
@@ -230,11 +232,13 @@ fn mask(property: &PropertySchema, value: &mut Json) {
 
 /// Those that are given, likewise.
 pub fn given_properties(
+    evaluator: &dyn Evaluator,
     body: &[u8],
     schema: Option<&TypeSchema>,
     values: &StackValues<'_>,
 ) -> Result<Values, Refused> {
-    let found = evaluate_partial(body, values)
+    let found = evaluator
+        .evaluate_partial(body, values)
         .map_err(|error| Refused::Internal(format!("a definition can't be evaluated: {error}")))?;
     let mut properties = Json::Object(found.properties);
     for pointer in &found.sensitive {

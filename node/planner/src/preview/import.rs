@@ -2,6 +2,7 @@
 
 use std::{collections::HashMap, time::Duration};
 
+use anneal_definition::Evaluator;
 use anneal_proto::v1;
 use anneal_provider::{
     BootTime, CallContext, Observed, PlanRequest, PlannedAction, Prior, PropertyPath, Registry,
@@ -10,7 +11,6 @@ use anneal_provider::{
 use anneal_resource::{config::Configured, mask::masked, refer, secrets};
 use anneal_statemachine::{command::Difference, id::StackId, outcome::Rejection};
 use anneal_store::replica::Replica;
-use anneal_template::evaluate_partial;
 use tokio::sync::watch;
 
 use super::looking::looking;
@@ -51,6 +51,7 @@ pub(super) fn label(imported: &HashMap<String, String>, resources: &mut [v1::Pre
 /// # Errors
 /// If the resource is not declared, or nothing can be read here.
 pub async fn preview_import(
+    evaluator: &dyn Evaluator,
     replica: &Replica,
     registry: &Registry,
     (stack, stack_name): (StackId, &str),
@@ -76,7 +77,9 @@ pub async fn preview_import(
         stack,
         secret: Secret::Any,
     };
-    let wanted = evaluate_partial(&definition.body, &values).map_err(Refused::storage)?;
+    let wanted = evaluator
+        .evaluate_partial(&definition.body, &values)
+        .map_err(Refused::storage)?;
     let parameters = replica.read(|state| state.stack(stack)?.row.parameters);
     let configured = {
         let reader = replica.rows();

@@ -2,6 +2,7 @@
 
 use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 
+use anneal_definition::{Evaluator, Lookup};
 use anneal_proto::v1;
 use anneal_provider::{BootTime, CallContext, LookUpRequest, Provider, Registry, Values};
 use anneal_resource::{
@@ -16,7 +17,6 @@ use anneal_statemachine::{
     row::Observed,
 };
 use anneal_store::replica::Replica;
-use anneal_template::{Lookup, evaluate_partial};
 use futures_util::{StreamExt as _, stream};
 use tokio::{sync::watch, time::sleep};
 
@@ -72,6 +72,7 @@ impl Left {
     /// # Errors
     /// If what was compiled can't be read.
     pub(super) fn of(
+        evaluator: &dyn Evaluator,
         registry: &Registry,
         replica: &Replica,
         difference: &Difference,
@@ -106,7 +107,7 @@ impl Left {
             let configured = said(registry.schema(named.1), body);
             let configured = configured.and_then(|said| Configured::of(said, &parameters));
             let host = definition.policy.placement.host.as_ref();
-            let sought = Sought::of(registry, named, body, values, configured)?;
+            let sought = Sought::of(evaluator, registry, named, body, values, configured)?;
             left.add(named, sought.map(|it| it.on(host, own_host.as_ref())));
         }
         Ok(left)
@@ -114,6 +115,7 @@ impl Left {
 
     /// Of the resources that a stack has already, and that wait for the cluster to go on.
     pub(crate) fn waiting(
+        evaluator: &dyn Evaluator,
         registry: &Registry,
         replica: &Replica,
         stack: StackId,
@@ -143,7 +145,7 @@ impl Left {
                 let schema = registry.schema(named.1);
                 let configured = Configured::read(&rows.newest(), schema, body, parameters);
                 let configured = configured.map_err(Refused::storage)?;
-                let sought = Sought::of(registry, named, body, &values, configured)?;
+                let sought = Sought::of(evaluator, registry, named, body, &values, configured)?;
                 let sought = sought.map(|it| it.on(host.as_ref(), own_host.as_ref()));
                 left.add(named, sought);
             }
@@ -277,6 +279,7 @@ fn waiting_after(
 impl Sought {
     /// `None`: this member has no such type.
     fn of(
+        evaluator: &dyn Evaluator,
         registry: &Registry,
         (name, type_name): (&str, &str),
         body: &[u8],
@@ -288,7 +291,7 @@ impl Sought {
         else {
             return Ok(None);
         };
-        let known = evaluate_partial(body, values);
+        let known = evaluator.evaluate_partial(body, values);
         let known = known.map_err(|error| Refused::Internal(error.to_string()))?;
         Ok(Some(Self {
             name: name.to_owned(),

@@ -40,7 +40,7 @@ use crate::submit::{
     values::{Secret, StackValues},
     with_effects,
 };
-use anneal_template::Lookup;
+use anneal_definition::Lookup;
 
 /// Memory that a resource takes in a preview, changed or not, in bytes.
 const RESOURCE_BYTES: usize = 600;
@@ -100,6 +100,7 @@ pub(crate) fn draft(
         });
         let values = values.as_ref().map(|values| values as &dyn Lookup);
         let left = Left::of(
+&*compiler.frontend,
             registry,
             replica,
             &prepared.difference,
@@ -108,7 +109,7 @@ pub(crate) fn draft(
         match &prepared.base {
             // What was submitted while the cluster is paused has taken nothing over yet.
             Some(now) if replica.read(StateMachine::is_paused) => {
-                left.and(Left::waiting(registry, replica, now.id)?)
+                left.and(Left::waiting(&*compiler.frontend, registry, replica, now.id)?)
             }
             _ => left,
         }

@@ -3,6 +3,7 @@
 
 use std::{cell::RefCell, collections::HashMap};
 
+use anneal_definition::Lookup as _;
 use anneal_provider::{Made, Observed, Prior, ReadRequest, Values, is_hosted};
 use anneal_resource::secrets::carries;
 use anneal_statemachine::{
@@ -10,7 +11,6 @@ use anneal_statemachine::{
     id::{InstanceId, Text},
     row::InstanceRow,
 };
-use anneal_template::Lookup as _;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use serde_json::Value as Json;

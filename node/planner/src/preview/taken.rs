@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use anneal_definition::{Known, Lookup, PartlyEvaluated};
 use anneal_provider::{ImportRequest, Made, PlannedAction, Prior, PropertyPath, Values};
 use anneal_statemachine::{
     StateMachine,
@@ -10,7 +11,6 @@ use anneal_statemachine::{
     id::Text,
     row::APART,
 };
-use anneal_template::{Known, Lookup, PartlyEvaluated};
 use futures_util::{StreamExt as _, stream};
 use tokio::runtime::Handle;
 
@@ -88,7 +88,7 @@ impl Walk<'_> {
             Ok(made) => made,
             Err(why) => return Ok(refused(why.clone())),
         };
-        let after = evaluate(&definition.body, lookup)?;
+        let after = evaluate(self.evaluator, &definition.body, lookup)?;
         let prior = Prior {
             properties: None,
             attributes: Some(&made.attributes),

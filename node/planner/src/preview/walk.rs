@@ -7,6 +7,7 @@ use std::{
     sync::Arc,
 };
 
+use anneal_definition::{Evaluator, Lookup, ParameterValues};
 use anneal_proto::v1;
 use anneal_provider::{Made, Provider, Registry, TypeSchema, Values, is_hosted};
 use anneal_resource::config::{self, Configured};
@@ -18,7 +19,6 @@ use anneal_statemachine::{
     view::Phase,
 };
 use anneal_store::replica::Replica;
-use anneal_template::{Lookup, ParameterValues};
 use bytes::Bytes;
 
 use super::{
@@ -51,6 +51,7 @@ pub(super) struct Foreseen {
 }
 
 pub(super) struct Walk<'a> {
+    pub(super) evaluator: &'a dyn Evaluator,
     registry: &'a Registry,
     replica: &'a Replica,
     base: Option<StackNow>,
@@ -83,10 +84,17 @@ impl<'a> Walk<'a> {
         prepared: Prepared,
     ) -> Result<Self, Refused> {
         let difference = prepared.difference;
+        let evaluator = &*compiler.frontend;
         let (registry, base) = (&compiler.registry, prepared.base);
         let stored = match &difference.parameters {
-            Some(changed) => Self::with(registry, replica, base, read_parameters(&changed.bytes)?),
-            None => Self::of_stored(registry, replica, base)?,
+            Some(changed) => Self::with(
+                evaluator,
+                registry,
+                replica,
+                base,
+                read_parameters(&changed.bytes)?,
+            ),
+            None => Self::of_stored(evaluator, registry, replica, base)?,
         };
         let order = difference.set.iter().map(|set| set.name.clone()).collect();
         let names_before = difference.set.iter().filter_map(|set| {
@@ -113,6 +121,7 @@ impl<'a> Walk<'a> {
     /// # Errors
     /// If rows can't be read.
     pub(super) fn of_stored(
+        evaluator: &'a dyn Evaluator,
         registry: &'a Registry,
         replica: &'a Replica,
         base: Option<StackNow>,
@@ -121,16 +130,18 @@ impl<'a> Walk<'a> {
             Some(digest) => read_parameters(&replica.blob(digest)?)?,
             None => ParameterValues::new(),
         };
-        Ok(Self::with(registry, replica, base, parameters))
+        Ok(Self::with(evaluator, registry, replica, base, parameters))
     }
 
     fn with(
+        evaluator: &'a dyn Evaluator,
         registry: &'a Registry,
         replica: &'a Replica,
         base: Option<StackNow>,
         parameters: ParameterValues,
     ) -> Self {
         Self {
+            evaluator,
             registry,
             replica,
             base,
@@ -168,7 +179,7 @@ impl<'a> Walk<'a> {
             weighed.attributes = None;
         } else if is_replaced || matches!(weighed.action, "create" | "take_back") {
             // A created object may be the successor of one that has gone already.
-            let after = evaluate(&definition.body, &lookup)?;
+            let after = evaluate(self.evaluator, &definition.body, &lookup)?;
             self.plan_successor(&definition, &after, &mut weighed);
             self.note_secrets(&definition, &after, &mut weighed);
         }

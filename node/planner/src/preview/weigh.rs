@@ -3,6 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use anneal_definition::{
+    Evaluator, Known, Lookup, PartlyEvaluated, body::external_id as stands_for,
+};
 use anneal_proto::v1;
 use anneal_provider::{
     OnChange, PlanRequest, PlannedAction, Prior, PropertyPath, TypeSchema, Values, is_hosted,
@@ -16,9 +19,6 @@ use anneal_statemachine::{
     digest::{Digest, value_digest},
     id::{InstanceId, Text},
     row::{InstanceRow, Observed},
-};
-use anneal_template::{
-    Known, Lookup, PartlyEvaluated, evaluate_partial, external_id as stands_for,
 };
 use tokio::runtime::Handle;
 
@@ -121,12 +121,12 @@ impl Walk<'_> {
                 ..self.replacing(definition)
             });
         }
-        let after = evaluate(&definition.body, lookup)?;
+        let after = evaluate(self.evaluator, &definition.body, lookup)?;
         let kept = self.stored_definition(row)?;
         let values = self.values();
         let before = match self.replica_properties(*instance)? {
             Some(properties) => properties,
-            None => evaluate(&kept, &values)?.properties,
+            None => evaluate(self.evaluator, &kept, &values)?.properties,
         };
         let mut changed = changed(&before, &after);
         if changed.is_empty() && row.definition == definition.digest {
@@ -299,7 +299,7 @@ impl Walk<'_> {
         (mut before, mut after): (Values, PartlyEvaluated),
         drifted: Vec<Drifted>,
     ) -> Result<Vec<v1::PropertyChange>, Refused> {
-        let made_from = evaluate(kept, &self.values())?;
+        let made_from = evaluate(self.evaluator, kept, &self.values())?;
         // Where a value came from that nobody offers any more can't be told: it may have been a secret.
         let secret = [&made_from.sensitive, &made_from.unknown, &after.sensitive];
         let masked = Masked {
@@ -324,7 +324,9 @@ impl Walk<'_> {
     ) -> Result<Weighed, Refused> {
         let unknown = match definition.references.is_empty() {
             true => false,
-            false => !evaluate(&definition.body, lookup)?.unknown.is_empty(),
+            false => !evaluate(self.evaluator, &definition.body, lookup)?
+                .unknown
+                .is_empty(),
         };
         Ok(Weighed {
             unknown,
@@ -380,8 +382,13 @@ fn is_there(row: &InstanceRow) -> bool {
     row.observed != Observed::Absent || row.seen_present
 }
 
-pub(super) fn evaluate(body: &[u8], lookup: &dyn Lookup) -> Result<PartlyEvaluated, Refused> {
-    evaluate_partial(body, lookup)
+pub(super) fn evaluate(
+    evaluator: &dyn Evaluator,
+    body: &[u8],
+    lookup: &dyn Lookup,
+) -> Result<PartlyEvaluated, Refused> {
+    evaluator
+        .evaluate_partial(body, lookup)
         .map_err(|error| Refused::Internal(format!("a definition can't be evaluated: {error}")))
 }
 

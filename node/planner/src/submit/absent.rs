@@ -1,10 +1,13 @@
 //! An update that says only what is to be otherwise: what it leaves out is put in as the stack has it. That is the template, and
 //! each parameter, file and part of the environment. Knows no template language.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
+use anneal_definition::{Frontend, Limits};
 use anneal_proto::v1;
-use anneal_template::{Limits, declared_parameters, render_template};
 use serde_json::{Map, Value};
 
 use super::{
@@ -23,6 +26,7 @@ const AS_IT_IS: &str = "(the stack as it is)";
 /// # Errors
 /// If rows can't be read, or a parameter to be cleared is not known.
 pub(super) fn complete(
+    frontend: &dyn Frontend,
     received: &Received,
     stored: &dyn Stored,
     now: Option<&StackNow>,
@@ -76,7 +80,8 @@ pub(super) fn complete(
         },
         true => Text {
             name: AS_IT_IS.to_owned(),
-            data: render_template(&head.template, fragments)
+            data: frontend
+                .render(&head.template, &mut fragments.into_iter())
                 .map_err(Refused::storage)?
                 .into(),
         },
@@ -84,7 +89,11 @@ pub(super) fn complete(
     };
     let kept = Text {
         name: AS_IT_IS.to_owned(),
-        data: environment(&head.environment, &parameters(received, stored, now)?)?.into(),
+        data: environment(
+            &head.environment,
+            &parameters(frontend, received, stored, now)?,
+        )?
+        .into(),
     };
     let environments = std::iter::once(kept);
     Ok(Some(Received {
@@ -99,6 +108,7 @@ pub(super) fn complete(
 
 /// What was given, and is not to be cleared.
 fn parameters(
+    frontend: &dyn Frontend,
     received: &Received,
     stored: &dyn Stored,
     now: &StackNow,
@@ -117,13 +127,9 @@ fn parameters(
     // What a new template does not declare any more is of no use.
     let declared = match received.document.data.is_empty() {
         true => None,
-        false => declared(&received.document.data),
+        false => declared(frontend, &received.document.data),
     };
-    let is_declared = |name: &String| {
-        declared
-            .as_ref()
-            .is_none_or(|known| known.contains_key(name))
-    };
+    let is_declared = |name: &String| declared.as_ref().is_none_or(|known| known.contains(name));
     let kept = values
         .into_iter()
         .filter(|(name, value)| value.given && !clear.contains(name) && is_declared(name));
@@ -131,12 +137,9 @@ fn parameters(
 }
 
 /// The parameters that a template declares; `None`: it can't be read, which is told when it is compiled.
-fn declared(template: &[u8]) -> Option<Map<String, Value>> {
+fn declared(frontend: &dyn Frontend, template: &[u8]) -> Option<BTreeSet<String>> {
     let text = std::str::from_utf8(template).ok()?;
-    match declared_parameters(text, &Limits::default()).ok()? {
-        Value::Object(declared) => Some(declared),
-        _ => Some(Map::new()),
-    }
+    frontend.declared_parameters(text, &Limits::default())
 }
 
 /// The stored environment with these parameters.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anneal_proto::v1;
-use anneal_template::{Budget, Limits};
+use anneal_definition::{Budget, Limits};
 use tokio::{
     runtime::{Handle, RuntimeFlavor},
     task::block_in_place,

@@ -1,8 +1,8 @@
 //! What the compiler is told of the resource types: the providers' schemas in the template language's terms. Knows
 //! nothing of any one type.
 
+use anneal_definition as template;
 use anneal_provider as provider;
-use anneal_template as template;
 
 /// The types of a registry, for the compiler.
 pub fn catalog(registry: &provider::Registry) -> template::MapCatalog {

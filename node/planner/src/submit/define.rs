@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 
+use anneal_definition::{self as template, CompiledResource, Frontend, Known, Limits, Lookup};
 use anneal_provider::{PropertyPath, Registry, TypeSchema, Values, When, is_hosted};
 use anneal_resource::{
     secrets::{Secrets, masked},
@@ -15,7 +16,6 @@ use anneal_statemachine::{
     },
     digest::{Digest, definition_digest, value_digest},
 };
-use anneal_template::{self as template, CompiledResource, Known, Limits, Lookup, Places};
 use bytes::Bytes;
 use serde_json::Value;
 use tokio::runtime::Handle;
@@ -31,6 +31,7 @@ pub(super) const PROBLEMS_LISTED: usize = 100;
 /// Turns compiled resources into what the state machine takes. Blocks; to be run off the async threads, on a thread that
 /// knows their runtime.
 pub(crate) struct Definer<'a> {
+    frontend: &'a dyn Frontend,
     registry: &'a Registry,
     /// The document's name, for problems.
     source: &'a str,
@@ -44,12 +45,13 @@ pub(crate) struct Definer<'a> {
 }
 
 impl<'a> Definer<'a> {
-    pub(crate) fn new(registry: &'a Registry, source: &'a str) -> Self {
+    pub(crate) fn new(frontend: &'a dyn Frontend, registry: &'a Registry, source: &'a str) -> Self {
         let invalid = Invalid {
             problems: Vec::new(),
             total: 0,
         };
         Self {
+            frontend,
             registry,
             source,
             is_for_a_visitor: false,
@@ -80,7 +82,7 @@ impl<'a> Definer<'a> {
         if self.invalid.total == 0 {
             return Ok(());
         }
-        let places = Places::of(document, limits);
+        let places = self.frontend.locator(document, limits);
         for (problem, path) in self.invalid.problems.iter_mut().zip(&self.paths) {
             if let Some(place) = places.find(&steps(path), RESOURCE_STEPS) {
                 (problem.line, problem.column) = (place.line, place.column);
@@ -144,7 +146,9 @@ impl<'a> Definer<'a> {
         if definition.meta.external_id.is_some() {
             return Ok(self.reference(resource, digest, schema));
         }
-        let partly = template::evaluate_partial(&definition.body, &NothingKnown)
+        let partly = self
+            .frontend
+            .evaluate_partial(&definition.body, &NothingKnown)
             .map_err(|error| Refused::Internal(error.to_string()))?;
         let unknown: Vec<PropertyPath> = partly
             .unknown
@@ -306,7 +310,7 @@ const OF_NO_REALM: [&str; 5] = ["default_", "ignore_", "max_", "retry_", "skip_"
 
 /// Tells apart where configurations lead, as far as may be seen of them.
 fn realm(type_name: &str, body: &[u8]) -> u32 {
-    let config = template::ProviderConfig::of(body).ok().flatten();
+    let config = template::provider::ProviderConfig::of(body).ok().flatten();
     let Some(Value::Object(mut open)) = config.filter(|_| is_hosted(type_name)).map(|it| it.open)
     else {
         return 0;

@@ -3,12 +3,11 @@
 
 use std::{cell::OnceCell, collections::BTreeMap};
 
+use anneal_definition::nested::{
+    ALL_GROUPS, DeployedGroups, MemberHealth, MemberReferences, reference_text,
+};
 use anneal_proto::v1;
 use anneal_statemachine::level::Feature;
-use anneal_template::{
-    ALL_GROUPS, DeployedGroups, MemberHealth, MemberReferences, Through, evaluate_output,
-    reference_text,
-};
 
 use super::{
     inside::Shown,
@@ -70,8 +69,8 @@ impl<'a> DeployedStack<'a> {
         let inside = &self.groups()?.inside;
         let output = inside.outputs.iter().find(|output| output.name == group)?;
         let values = self.stored.lookup(&self.compiler.registry, self.now.id);
-        let values = &*values;
-        let evaluated = evaluate_output(&output.body, &Through { inside, values });
+        let frontend = &self.compiler.frontend;
+        let evaluated = frontend.evaluate_inside(&output.body, inside, &*values);
         Some(evaluated.ok()?.value)
     }
 }

@@ -3,8 +3,9 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use anneal_definition::ParameterValues;
 use anneal_proto::v1;
-use anneal_template::{ParameterValues, as_json, note_group};
+use anneal_template::{as_json, note_group};
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Map, Value};

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use anneal_definition::{Lookup, nested::MemberHealth};
 use anneal_provider::Registry;
 use anneal_statemachine::{
     command::{Difference, StackOptions},
@@ -9,7 +10,6 @@ use anneal_statemachine::{
     id::{Revision, StackId, Text},
     row::{DefinitionRow, DesiredRow, RevisionRow},
 };
-use anneal_template::{Lookup, MemberHealth};
 use bytes::Bytes;
 
 use super::{

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use anneal_definition::{self as template, SourceText, nested::Inside};
 use anneal_proto::stored::v1 as proto;
-use anneal_template::{self as template, Inside, SourceText};
 
 use super::{
     prepare::{Compiler, values},
@@ -49,8 +49,10 @@ impl Compiler {
             name: "nothing",
             text: "{}",
         };
-        let whole = template::patched(text, nothing, &Default::default(), &self.limits)?;
-        let found = template::inside(
+        let whole = self
+            .frontend
+            .patched(text, nothing, &Default::default(), &self.limits)?;
+        let found = self.frontend.inside(
             &template::Input {
                 stack_name: name,
                 namespace,

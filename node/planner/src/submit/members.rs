@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use anneal_definition::nested::MemberHealth;
 use anneal_statemachine::{
     StateMachine,
     event::EventKind,
@@ -11,7 +12,6 @@ use anneal_statemachine::{
     view::Phase,
 };
 use anneal_store::replica::Replica;
-use anneal_template::MemberHealth;
 
 use super::{
     reading::{PAGE, Stored as _},

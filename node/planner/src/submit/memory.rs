@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use anneal_template::{Allowance, Budget, Limits};
+use anneal_definition::{Allowance, Budget, Limits};
 use tokio::{
     runtime::Handle,
     sync::Notify,

@@ -6,11 +6,11 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use anneal_proto::v1;
-use anneal_statemachine::{command::Difference, id::Text, row::DesiredRow};
-use anneal_template::{
+use anneal_definition::{
     self as template, CustomCheck, Files, Fragment, Head, Moved, ParameterValues, StackView,
 };
+use anneal_proto::v1;
+use anneal_statemachine::{command::Difference, id::Text, row::DesiredRow};
 use bytes::Bytes;
 use serde_json::Value;
 
@@ -59,13 +59,14 @@ pub(super) fn refuse_environment(texts: &Texts<'_>) -> Result<(), Refused> {
 /// Works out a patch.
 pub(crate) fn compile(input: &Input<'_>) -> Result<Patched, Refused> {
     refuse_environment(input.texts)?;
+    let frontend = &*input.compiler.frontend;
     let view = View::new(input.stored, input.now)?;
     let programs = Programs::of(
         input.compiler,
         Some(&view.parameters),
         !input.header.delegated.is_empty(),
     );
-    let compiled = template::compile_patch(&template::PatchInput {
+    let compiled = frontend.compile_patch(&template::PatchInput {
         stack_name: &input.header.name,
         namespace: &input.header.namespace,
         view: &view,
@@ -81,7 +82,7 @@ pub(crate) fn compile(input: &Input<'_>) -> Result<Patched, Refused> {
     let compiled = compiled?;
 
     let registry = &programs.registry(&input.compiler.registry);
-    let mut definer = Definer::new(registry, input.texts.document.name);
+    let mut definer = Definer::new(frontend, registry, input.texts.document.name);
     definer.is_for_a_visitor = !input.header.delegated.is_empty();
     let mut set = Vec::new();
     for resource in compiled.resources {

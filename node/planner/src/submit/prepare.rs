@@ -3,16 +3,16 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use anneal_definition::{
+    self as template, CustomCheck, Delegated, Files, Frontend, Limits, MapCatalog, Moved,
+    ParameterValues, SourceText, nested::DeployedGroups,
+};
 use anneal_proto::v1;
 use anneal_provider::Registry;
 use anneal_statemachine::{
     command::{Difference, StackAction, StackOptions},
     level::Feature,
     outcome::Rejection,
-};
-use anneal_template::{
-    self as template, CustomCheck, Delegated, DeployedGroups, Files, Limits, MapCatalog, Moved,
-    ParameterValues, SourceText,
 };
 use serde_json::Value;
 
@@ -40,6 +40,8 @@ use super::{
 /// `spawn_blocking` and `block_in_place`.
 #[derive(Clone)]
 pub struct Compiler {
+    /// The language in which submissions are written.
+    pub frontend: Arc<dyn Frontend>,
     /// The providers.
     pub registry: Arc<Registry>,
     /// Their types, as templates are checked against them.
@@ -76,8 +78,9 @@ pub struct Validated {
 
 impl Compiler {
     /// A compiler with these providers and the default bounds.
-    pub fn new(registry: Arc<Registry>) -> Self {
+    pub fn new(frontend: Arc<dyn Frontend>, registry: Arc<Registry>) -> Self {
         Self {
+            frontend,
             catalog: Arc::new(super::catalog(&registry)),
             checkers: Checkers::of(&registry),
             registry,
@@ -103,7 +106,7 @@ impl Compiler {
         let header = &received.header;
         let now = stored.stack(&header.namespace, &header.name);
         let base = fit(header, now)?;
-        let completed = absent::complete(received, stored, base.as_ref())?;
+        let completed = absent::complete(&*self.frontend, received, stored, base.as_ref())?;
         let received = completed.as_ref().unwrap_or(received);
         let header = &received.header;
         if header.verb() == v1::Verb::Patch {
@@ -113,7 +116,7 @@ impl Compiler {
         let mut before = Before::default();
         if let Some(now) = &base {
             before.parameters = values(stored, now)?;
-            template::forget_refused(&mut before.parameters);
+            template::nested::forget_refused(&mut before.parameters);
             before.deleting = now.deleting;
             before.converged = stored.is_converged(now.id);
         } else {
@@ -180,7 +183,14 @@ impl Compiler {
         };
         difference.imports = imports;
         if let Some(now) = &base {
-            note_renamed(&self.registry, stored, now, &left.moved, &mut difference)?;
+            note_renamed(
+                &*self.frontend,
+                &self.registry,
+                stored,
+                now,
+                &left.moved,
+                &mut difference,
+            )?;
         }
         if given.left.is_some() {
             difference.action = Some(StackAction::Adopt);
@@ -244,14 +254,7 @@ impl Compiler {
         parameters: Vec<CustomCheck>,
         values: &ParameterValues,
     ) -> Result<Questions, Refused> {
-        Questions::about(
-            &self.registry,
-            &self.checkers,
-            document,
-            difference,
-            parameters,
-            values,
-        )
+        Questions::about(self, document, difference, parameters, values)
     }
 
     fn declare(
@@ -278,8 +281,10 @@ impl Compiler {
             catalog: &programs,
             limits: &self.limits,
         };
-        let mut compiled = template::compile_update(&input, deployed)?;
-        let pause_ms = template::longest_pause_ms(&compiled.parameters, &before.parameters);
+        let mut compiled = self.frontend.compile(&input, deployed)?;
+        let pause_ms = self
+            .frontend
+            .longest_pause_ms(&compiled.parameters, &before.parameters);
         let most_ms = options.timeout_ms.unwrap_or(header.usual_timeout_ms);
         if most_ms > 0 && pause_ms >= most_ms {
             return Err(refusal::takes_too_long(given.template.name));
@@ -289,9 +294,9 @@ impl Compiler {
             compiled.head.written.clear();
         }
         let values = &mut compiled.parameters;
-        template::keep_provider_secrets(values, &before.parameters, before.converged);
+        template::provider::keep_provider_secrets(values, &before.parameters, before.converged);
         let registry = programs.registry(&self.registry);
-        let mut definer = Definer::new(&registry, given.template.name);
+        let mut definer = Definer::new(&*self.frontend, &registry, given.template.name);
         definer.is_for_a_visitor = !header.delegated.is_empty();
         let mut resources = Vec::with_capacity(compiled.resources.len());
         for resource in compiled.resources {
@@ -332,8 +337,11 @@ impl Compiler {
         }
         let environment = stored::environment(stored, &now)?;
         let mut before = values(stored, &now)?;
-        template::forget_refused(&mut before);
-        if template::needs_whole(texts.document, &environment, &before, &self.limits) {
+        template::nested::forget_refused(&mut before);
+        if self
+            .frontend
+            .needs_whole(texts.document, &environment, &before, &self.limits)
+        {
             return self.prepare_patched_whole(received, stored, now, before, &environment);
         }
         let patched = patch::compile(&patch::Input {
@@ -352,6 +360,7 @@ impl Compiler {
             ..patched.difference
         };
         note_renamed(
+            &*self.frontend,
             &self.registry,
             stored,
             &now,
@@ -405,7 +414,7 @@ impl Compiler {
     ) -> Result<Prepared, Refused> {
         let header = patch.header;
         let kept = stored::whole(stored, &now)?;
-        let patched = template::patched(
+        let patched = self.frontend.patched(
             template::StoredText {
                 head: &kept.head,
                 environment,
@@ -574,3 +583,6 @@ fn source(text: &Text) -> Result<SourceText<'_>, Refused> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -9,9 +9,9 @@ use std::{
     time::Duration,
 };
 
+use anneal_definition::{self as template, Catalog, MapCatalog, ParameterValues};
 use anneal_provider::{Hosts, Provider, Registry, is_hosted};
 use anneal_statemachine::{command::SetResource, level::Feature};
-use anneal_template::{self as template, Catalog, MapCatalog, ParameterValues};
 use serde_json::Value;
 use tokio::runtime::Handle;
 
@@ -148,7 +148,7 @@ impl Catalog for Programs<'_> {
         }
         let before = self
             .before
-            .and_then(|values| template::program_of(values, source));
+            .and_then(|values| template::provider::program_of(values, source));
         let program = within(
             CHOSEN_WITHIN,
             source,

@@ -8,6 +8,9 @@ use std::{
     time::Duration,
 };
 
+use anneal_definition::{
+    self as template, CustomCheck, Evaluator, Frontend, Limits, ParameterValues,
+};
 use anneal_proto::v1;
 use anneal_provider::{
     Checked, Constraint, Nested, PropertyPath, PropertySchema, Provider, Registry, TypeSchema,
@@ -18,13 +21,13 @@ use anneal_resource::{
     secrets::masked,
 };
 use anneal_statemachine::{command::Difference, digest::Digest};
-use anneal_template::{self as template, CustomCheck, Limits, ParameterValues, Places};
 use futures_util::{StreamExt as _, stream};
 use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 
 use super::{
     define::{NothingKnown, PROBLEMS_LISTED, RESOURCE_STEPS, steps},
+    prepare::Compiler,
     refusal::{self, Invalid, Refused},
 };
 
@@ -111,13 +114,13 @@ impl Questions {
     /// # Errors
     /// [`Refused::Invalid`]: a parameter names a constraint that no provider knows.
     pub(crate) fn about(
-        registry: &Registry,
-        checkers: &Checkers,
+        compiler: &Compiler,
         document: &str,
         difference: &Difference,
         parameters: Vec<CustomCheck>,
         values: &ParameterValues,
     ) -> Result<Self, Refused> {
+        let (registry, checkers) = (&*compiler.registry, &compiler.checkers);
         let mut questions = Self::default();
         let unknown = parameters
             .iter()
@@ -147,12 +150,20 @@ impl Questions {
                 );
             }
         }
-        questions.add_resources(registry, checkers, document, difference, values)?;
+        questions.add_resources(
+            &*compiler.frontend,
+            registry,
+            checkers,
+            document,
+            difference,
+            values,
+        )?;
         Ok(questions)
     }
 
     fn add_resources(
         &mut self,
+        evaluator: &dyn Evaluator,
         registry: &Registry,
         checkers: &Checkers,
         document: &str,
@@ -179,7 +190,8 @@ impl Questions {
             if !seen.insert(definition.digest) {
                 continue;
             }
-            let known = template::evaluate_partial(&definition.body, &NothingKnown)
+            let known = evaluator
+                .evaluate_partial(&definition.body, &NothingKnown)
                 .map_err(|error| Refused::Internal(error.to_string()))?;
             let configured = config::said(Some(schema), &definition.body);
             let configured = configured.and_then(|said| Configured::of(said, values));
@@ -337,7 +349,12 @@ impl Answers {
     ///
     /// # Errors
     /// [`Refused::Invalid`]: every value that is refused.
-    pub fn told(self, document: &[u8], limits: &Limits) -> Result<Vec<v1::Problem>, Refused> {
+    pub fn told(
+        self,
+        frontend: &dyn Frontend,
+        document: &[u8],
+        limits: &Limits,
+    ) -> Result<Vec<v1::Problem>, Refused> {
         if self.refused.is_empty() {
             let warnings = self.not_known.into_iter();
             return Ok(warnings
@@ -345,7 +362,7 @@ impl Answers {
                 .collect());
         }
         let total = self.refused.len();
-        let places = Places::of(str::from_utf8(document).unwrap_or_default(), limits);
+        let places = frontend.locator(str::from_utf8(document).unwrap_or_default(), limits);
         let told = self.refused.into_iter().take(PROBLEMS_LISTED);
         let problems = told.map(|(place, message)| {
             let mut problem = v1::Problem {

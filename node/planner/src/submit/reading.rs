@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use anneal_definition::{Lookup, nested::MemberHealth};
 use anneal_provider::Registry;
 use anneal_statemachine::{
     command::StackOptions,
@@ -10,7 +11,6 @@ use anneal_statemachine::{
     id::{Revision, StackId, Text},
     row::{DefinitionRow, DesiredRow, RevisionRow, Stop},
 };
-use anneal_template::{Lookup, MemberHealth};
 use bytes::Bytes;
 
 use super::refusal::Refused;

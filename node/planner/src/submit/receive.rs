@@ -3,8 +3,8 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use anneal_definition::Limits;
 use anneal_proto::v1::{self, submit_chunk::Chunk, text_part::Kind};
-use anneal_template::Limits;
 use bytes::Bytes;
 use uuid::Uuid;
 

@@ -3,10 +3,10 @@
 
 use std::{borrow::Cow, fmt};
 
+use anneal_definition as template;
 use anneal_proto::v1;
 use anneal_statemachine::outcome::Rejection;
 use anneal_store::replica::{COMMAND_BYTES, LeaderHint, ProposeError, ReadError};
-use anneal_template as template;
 
 /// A text that does not compile, with every problem.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]

@@ -4,9 +4,9 @@
 
 use std::collections::{HashMap, HashSet};
 
+use anneal_definition::{Evaluator, Moved};
 use anneal_provider::{OnChange, Registry};
 use anneal_statemachine::{command::Difference, id::Text};
-use anneal_template::Moved;
 use serde_json::Value;
 
 use super::{
@@ -21,6 +21,7 @@ use super::{
 /// # Errors
 /// If what is said can't be, or rows can't be read.
 pub(crate) fn note_renamed(
+    evaluator: &dyn Evaluator,
     registry: &Registry,
     stored: &dyn Stored,
     now: &StackNow,
@@ -53,7 +54,7 @@ pub(crate) fn note_renamed(
         });
         if let Some(before) = before {
             said.insert(before, name.clone());
-        } else if let Some(identity) = identity(registry, &kept.type_name, &kept.body) {
+        } else if let Some(identity) = identity(evaluator, registry, &kept.type_name, &kept.body) {
             alike.entry(identity).or_default().push(name.clone());
         }
     }
@@ -66,7 +67,8 @@ pub(crate) fn note_renamed(
         }
         definition.policy.moved_from = said.remove(&set.name);
         if definition.policy.moved_from.is_none()
-            && let Some(identity) = identity(registry, &definition.type_name, &definition.body)
+            && let Some(identity) =
+                identity(evaluator, registry, &definition.type_name, &definition.body)
             && let Some(names) = alike.get_mut(&identity)
         {
             definition.policy.moved_from = names.pop();
@@ -158,13 +160,18 @@ fn said(
 type Identity = (Text, String);
 
 /// None: nothing that is declared tells which object it is.
-fn identity(registry: &Registry, type_name: &Text, body: &[u8]) -> Option<Identity> {
+fn identity(
+    evaluator: &dyn Evaluator,
+    registry: &Registry,
+    type_name: &Text,
+    body: &[u8],
+) -> Option<Identity> {
     let schema = registry.schema(type_name)?;
     let named = schema.capabilities.named;
     if !named && !schema.may_share_name {
         return None;
     }
-    let partly = anneal_template::evaluate_partial(body, &NothingKnown).ok()?;
+    let partly = evaluator.evaluate_partial(body, &NothingKnown).ok()?;
     let mut properties = partly.properties;
     if named {
         let identifies = |name: &str| {
@@ -185,6 +192,7 @@ fn identity(registry: &Registry, type_name: &Text, body: &[u8]) -> Option<Identi
 mod tests {
     use anneal_provider::Companion;
     use anneal_statemachine::command::SetResource;
+    use anneal_template::Hot;
 
     use super::*;
     use crate::submit::{
@@ -228,7 +236,14 @@ mod tests {
         let moved = moved
             .iter()
             .map(|(old, new)| ((*old).into(), (*new).into()));
-        note_renamed(&registry, &shelf, &now, &moved.collect(), &mut difference)?;
+        note_renamed(
+            &Hot,
+            &registry,
+            &shelf,
+            &now,
+            &moved.collect(),
+            &mut difference,
+        )?;
         Ok(difference)
     }
 

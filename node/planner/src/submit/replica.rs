@@ -6,6 +6,7 @@ use std::{
     io,
 };
 
+use anneal_definition::{Lookup, nested::MemberHealth};
 use anneal_provider::Registry;
 use anneal_statemachine::{
     StateMachine,
@@ -15,7 +16,6 @@ use anneal_statemachine::{
     view::Status,
 };
 use anneal_store::replica::{Replica, Rows};
-use anneal_template::{Lookup, MemberHealth};
 use bytes::Bytes;
 
 use super::{

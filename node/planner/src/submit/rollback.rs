@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use anneal_definition::{Frontend, Needs, nested::refuse_used};
 use anneal_statemachine::{
     command::{Blob, Definition, Difference, Policy, SetResource},
     digest::{Digest, definition_digest},
     id::{Revision, StackId, Text},
     row::DesiredRow,
 };
-use anneal_template::{Needs, bring_heard, bring_provider_secrets, refuse_used, refusing};
 
 use super::{
     prepare::values as values_now,
@@ -23,6 +23,7 @@ use super::{
 /// # Errors
 /// If a change since then is not kept any more, or rows can't be read.
 pub fn rollback_difference(
+    frontend: &dyn Frontend,
     stored: &dyn Stored,
     now: &StackNow,
     to: Revision,
@@ -30,7 +31,7 @@ pub fn rollback_difference(
     if to == Revision(0) {
         return Ok(to_nothing(stored, now));
     }
-    Back::to(stored, now, to)?.difference(stored, now)
+    Back::to(stored, now, to)?.difference(frontend, stored, now)
 }
 
 /// What a stack declared at an earlier revision.
@@ -100,8 +101,13 @@ impl Back {
         Ok(())
     }
 
-    fn difference(self, stored: &dyn Stored, now: &StackNow) -> Result<Difference, Refused> {
-        let parameters = self.parameters_again(stored, now)?;
+    fn difference(
+        self,
+        frontend: &dyn Frontend,
+        stored: &dyn Stored,
+        now: &StackNow,
+    ) -> Result<Difference, Refused> {
+        let parameters = self.parameters_again(frontend, stored, now)?;
         let mut set = Vec::new();
         let mut remove = Vec::new();
         for (name, was) in self.resources {
@@ -125,6 +131,7 @@ impl Back {
     /// The parameter values of then, with the secrets that providers are given now, and what was heard of signals since.
     fn parameters_again(
         &self,
+        frontend: &dyn Frontend,
         stored: &dyn Stored,
         now: &StackNow,
     ) -> Result<Option<Blob>, Refused> {
@@ -137,8 +144,7 @@ impl Back {
         let mut values = before.clone();
         let texts = [&*head.template, &*head.environment];
         let present = values_now(stored, now)?;
-        bring_provider_secrets(&mut values, &present, texts);
-        bring_heard(&mut values, &present, |policy| {
+        frontend.keep_across_rollback(&mut values, &present, texts, &|policy| {
             self.has(stored, now, policy)
         });
         let brought = (values != before).then(|| parameters(&values));
@@ -212,6 +218,7 @@ fn blob_again(
 /// Makes a way back from what has failed one that is not left again at once: what the stack knows that says which resources there are may
 /// still be what has just failed. What hangs on it says so, until it is something else.
 pub(crate) fn refuse_what_failed(
+    frontend: &dyn Frontend,
     stored: &dyn Stored,
     now: &StackNow,
     difference: &mut Difference,
@@ -235,7 +242,7 @@ pub(crate) fn refuse_what_failed(
     for set in &mut difference.set {
         if let Some(definition) = &mut set.definition
             && refused.iter().any(|name| **name == *set.name)
-            && let Some(body) = refusing(&definition.body, &why)
+            && let Some(body) = frontend.refusing(&definition.body, &why)
         {
             definition.digest = definition_digest(&definition.type_name, &body);
             definition.body = body.into();
@@ -275,8 +282,9 @@ pub(super) fn in_order(set: Vec<SetResource>) -> Vec<SetResource> {
 
 #[cfg(test)]
 mod tests {
+    use anneal_definition::{ParameterValue, ParameterValues};
     use anneal_statemachine::command::{OnFailure, Reference};
-    use anneal_template::{ParameterValue, ParameterValues};
+    use anneal_template::Hot;
     use serde_json::json;
 
     use super::*;
@@ -308,7 +316,7 @@ mod tests {
         change(&mut shelf, vec![resource("a", "1"), resource("new", "1")]);
 
         let now = shelf.stack("default", "web").unwrap();
-        let difference = rollback_difference(&shelf, &now, Revision(1)).unwrap();
+        let difference = rollback_difference(&Hot, &shelf, &now, Revision(1)).unwrap();
         assert_eq!(
             difference.set,
             [first.remove(1)],
@@ -340,7 +348,7 @@ mod tests {
         assert!(difference.options.is_some());
         shelf.take(difference);
         let now = shelf.stack("default", "web").unwrap();
-        let difference = rollback_difference(&shelf, &now, Revision(1)).unwrap();
+        let difference = rollback_difference(&Hot, &shelf, &now, Revision(1)).unwrap();
         assert_eq!((difference.set.len(), difference.options), (1, None));
     }
 
@@ -385,13 +393,13 @@ mod tests {
         shelf.take(difference);
 
         let now = shelf.stack("default", "web").unwrap();
-        let mut difference = rollback_difference(&shelf, &now, Revision(1)).unwrap();
+        let mut difference = rollback_difference(&Hot, &shelf, &now, Revision(1)).unwrap();
         assert_eq!(difference.remove, ["more".into()]);
         let read = |difference: &Difference| {
             read_parameters(&difference.parameters.as_ref().unwrap().bytes).unwrap()
         };
         assert_eq!(read(&difference), scaled(Some(7), Some(9), 1));
-        refuse_what_failed(&shelf, &now, &mut difference).unwrap();
+        refuse_what_failed(&Hot, &shelf, &now, &mut difference).unwrap();
         let refused = &read(&difference)["$refused.counted"].value;
         assert_eq!(refused["known"], json!({"count": 2}));
     }
@@ -400,7 +408,7 @@ mod tests {
     fn back_to_nothing_removes_everything() {
         let shelf = Shelf::with(from_nothing(declared(vec![resource("a", "1")])));
         let now = shelf.stack("default", "web").unwrap();
-        let difference = rollback_difference(&shelf, &now, Revision(0)).unwrap();
+        let difference = rollback_difference(&Hot, &shelf, &now, Revision(0)).unwrap();
         assert_eq!(difference.remove, ["a".into()]);
         assert!(difference.set.is_empty() && difference.head.is_none());
     }
@@ -413,10 +421,10 @@ mod tests {
         shelf.forget(2);
         let now = shelf.stack("default", "web").unwrap();
         assert_eq!(
-            rollback_difference(&shelf, &now, Revision(1)),
+            rollback_difference(&Hot, &shelf, &now, Revision(1)),
             Err(Refused::RevisionGone(1))
         );
-        assert!(rollback_difference(&shelf, &now, Revision(2)).is_ok());
+        assert!(rollback_difference(&Hot, &shelf, &now, Revision(2)).is_ok());
     }
 
     #[test]
@@ -431,7 +439,9 @@ mod tests {
         let mut shelf = Shelf::with(from_nothing(declared(vec![resource("z", "1"), dependent])));
         change(&mut shelf, Vec::new());
         let now = shelf.stack("default", "web").unwrap();
-        let set = rollback_difference(&shelf, &now, Revision(1)).unwrap().set;
+        let set = rollback_difference(&Hot, &shelf, &now, Revision(1))
+            .unwrap()
+            .set;
         let names: Vec<&str> = set.iter().map(|set| &*set.name).collect();
         assert_eq!(names, ["z", "a"]);
         assert_eq!(set[0].fragment, blob(b"1".to_vec()));

@@ -6,11 +6,12 @@
 
 use std::collections::BTreeMap;
 
-use anneal_statemachine::{id::Text, row::SignalRow, view::Phase};
-use anneal_store::replica::Replica;
-use anneal_template::{
-    LastScaling, Lookup, ParameterValue, ParameterValues, SCALED, SCALING_POLICY, Scale, evaluate,
+use anneal_definition::{
+    Evaluator, Lookup, ParameterValue, ParameterValues,
+    nested::{LastScaling, SCALED, SCALING_POLICY, Scale},
 };
+use anneal_store::replica::Replica;
+use anneal_statemachine::{id::Text, row::SignalRow, view::Phase};
 use serde_json::{Map, Value, json};
 
 use super::{
@@ -28,6 +29,7 @@ pub(crate) struct Policy {
 
 /// Reads the resource `name`, if it is a policy that can act on signals now.
 pub(crate) fn policy(
+    evaluator: &dyn Evaluator,
     replica: &Replica,
     now: &StackNow,
     name: &Text,
@@ -50,7 +52,7 @@ pub(crate) fn policy(
     let mut referred = definition.references.iter().map(|it| &it.resource);
     let group = referred.find(|name| Scale::of(values, name).is_some());
     // A blocked policy can refer to a value that does not exist at the moment.
-    let (Some(group), Ok(evaluated)) = (group, evaluate(&definition.body, lookup)) else {
+    let (Some(group), Ok(evaluated)) = (group, evaluator.evaluate(&definition.body, lookup)) else {
         return Ok(None);
     };
     let signals = replica.rows().newest().signals(instance);

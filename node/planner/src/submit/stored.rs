@@ -3,13 +3,13 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use anneal_definition as template;
 use anneal_proto::stored::v1 as proto;
 use anneal_statemachine::{
     command::Blob,
     digest::{Digest, blob_digest},
 };
 use anneal_store::codec::read_whole;
-use anneal_template as template;
 use bytes::Bytes;
 use prost::Message as _;
 
@@ -159,7 +159,7 @@ pub(crate) fn whole(stored: &dyn Stored, now: &StackNow) -> Result<Whole, Refuse
     let mut written = Vec::new();
     each_desired(stored, now.id, |name, desired| {
         // What others stand for is in their templates.
-        if !template::is_nested(&name) {
+        if !template::nested::is_nested(&name) {
             written.push((name, desired.fragment));
         }
     });

@@ -3,13 +3,13 @@
 
 use std::collections::HashMap;
 
+use anneal_definition::body::with_sleep;
 use anneal_provider::Registry;
 use anneal_statemachine::{
     command::{Definition, Difference, StackAction, StackOptions},
     digest::{Digest, definition_digest},
 };
 use anneal_store::replica::Replica;
-use anneal_template::with_sleep;
 
 use super::{
     reading::{StackNow, each_desired},

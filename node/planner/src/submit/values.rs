@@ -1,5 +1,6 @@
 //! Values that a stack's resources offer, as expressions look them up, and whether they may be shown. Reads one moment.
 
+use anneal_definition::{Known, Lookup, nested::is_kept};
 use anneal_provider::{Reference, Registry};
 use anneal_statemachine::{
     StateMachine,
@@ -7,7 +8,6 @@ use anneal_statemachine::{
     row::{AttributeRow, Observed},
 };
 use anneal_store::replica::Replica;
-use anneal_template::{Known, Lookup, is_kept};
 
 use crate::submit::read_parameters;
 

@@ -61,6 +61,6 @@ fn with_workers(built_in: &Compiler, types: &Types) -> Compiler {
     }
     Compiler {
         limits: Arc::clone(&built_in.limits),
-        ..Compiler::new(Arc::new(registry))
+        ..Compiler::new(Arc::clone(&built_in.frontend), Arc::new(registry))
     }
 }

@@ -1,5 +1,9 @@
 //! A revision of the same declaration, once values are known that say which resources there are, or a group is to be scaled.
 
+use anneal_definition::{
+    Evaluator, Files, Lookup as _, ParameterValues, SourceText,
+    nested::{KNOWN, KNOWN_ATTRIBUTE, mark_known, put_known, refuse_known},
+};
 use anneal_proto::v1;
 use anneal_statemachine::{
     command::{Difference, StackAction},
@@ -9,10 +13,6 @@ use anneal_statemachine::{
     view::Phase,
 };
 use anneal_store::replica::Replica;
-use anneal_template::{
-    Files, KNOWN, KNOWN_ATTRIBUTE, Lookup as _, ParameterValues, SourceText, put_known,
-    refuse_known,
-};
 use serde_json::Value;
 
 use super::{Asked, Submitter, propose::Changing};
@@ -105,15 +105,16 @@ fn news(
         stack: now.id,
         secret: Secret::Any,
     };
+    let evaluator = &*compiler.frontend;
     let before = values(replica, now)?;
     let mut with_known = before.clone();
     let mut known = Vec::new();
     let mut policies = Vec::new();
     for (name, is_settled) in concerned {
-        if let Some(policy) = scaling::policy(replica, now, &name, &lookup, &before)? {
+        if let Some(policy) = scaling::policy(evaluator, replica, now, &name, &lookup, &before)? {
             policies.push(policy);
         } else if is_settled
-            && let Some(found) = resolved(&lookup, &name)?
+            && let Some(found) = resolved(evaluator, &lookup, &name)?
             && put_known(&mut with_known, &name, found.clone())
         {
             known.push((name, found));
@@ -155,7 +156,11 @@ fn news(
 }
 
 /// Returns the properties that the resource `name` has resolved, with the sensitive ones marked.
-fn resolved(lookup: &StackValues<'_>, name: &str) -> Result<Option<Value>, Refused> {
+fn resolved(
+    evaluator: &dyn Evaluator,
+    lookup: &StackValues<'_>,
+    name: &str,
+) -> Result<Option<Value>, Refused> {
     let Some(found) = lookup.attribute(name, KNOWN_ATTRIBUTE) else {
         return Ok(None);
     };
@@ -164,12 +169,12 @@ fn resolved(lookup: &StackValues<'_>, name: &str) -> Result<Option<Value>, Refus
         return Ok(Some(found.value));
     };
     let definition = lookup.replica.definition(digest)?;
-    let sensitive = match anneal_template::evaluate_partial(&definition.body, lookup) {
+    let sensitive = match evaluator.evaluate_partial(&definition.body, lookup) {
         Ok(evaluated) if evaluated.unknown.is_empty() => evaluated.sensitive,
         // An input has just changed, so only the mark on the whole attribute is available.
         _ => Vec::from_iter(found.sensitive.then(String::new)),
     };
-    Ok(Some(anneal_template::mark_known(found.value, &sensitive)))
+    Ok(Some(mark_known(found.value, &sensitive)))
 }
 
 /// Refuses a resize that removes a protected resource. The state machine would reject the proposal,

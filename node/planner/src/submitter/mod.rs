@@ -13,6 +13,7 @@ mod work;
 
 use std::{sync::Arc, time::Duration};
 
+use anneal_definition::{Limits, Moved};
 use anneal_proto::v1;
 use anneal_statemachine::{
     command::{Change, ChangeStack, CommandKind, Difference, Import, StackAction},
@@ -21,7 +22,6 @@ use anneal_statemachine::{
     outcome::{Outcome, Rejection},
 };
 use anneal_store::replica::{Committed, Replica};
-use anneal_template::{Limits, Moved};
 use tokio::time::timeout;
 
 pub use self::previews::{left_for, preview};
@@ -279,7 +279,7 @@ impl Submitter {
         }
         let document = received.document.data.clone();
         self.work_on(received, move |compiler, _| {
-            answers.told(&document, &compiler.limits)
+            answers.told(&*compiler.frontend, &document, &compiler.limits)
         })
         .await
     }
@@ -386,18 +386,20 @@ impl Submitter {
         );
         let goes_on = has_failed && self.gone_on_to(&now, to)? == now.revision;
         let job = move |compiler: &Compiler, replica: &Replica| {
-            let mut difference = rollback_difference(replica, &now, to)?;
+            let frontend = &*compiler.frontend;
+            let mut difference = rollback_difference(frontend, replica, &now, to)?;
             difference.action = action;
             // True if the cluster itself created every revision since the target.
             difference.goes_on = goes_on;
             if has_failed {
-                refuse_what_failed(replica, &now, &mut difference)?;
+                refuse_what_failed(frontend, replica, &now, &mut difference)?;
             }
             let set = difference.set.iter_mut();
             for definition in set.filter_map(|set| set.definition.as_mut()) {
                 crate::submit::suspend::put(&compiler.registry, definition, now.options.suspended);
             }
             note_renamed(
+                frontend,
                 &compiler.registry,
                 replica,
                 &now,

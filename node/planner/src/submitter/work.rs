@@ -2,7 +2,7 @@
 //! while their caller waits for the result.
 
 use anneal_store::replica::Replica;
-use anneal_template::Budget;
+use anneal_definition::Budget;
 
 use super::{Submitter, lanes::Lane};
 use crate::submit::{

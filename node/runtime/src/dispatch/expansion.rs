@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use anneal_definition::nested::KNOWN;
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::event::EventKind;
 use anneal_statemachine::id::{ResourceId, StackId};
 use anneal_statemachine::view::Phase;
 use anneal_store::replica::{Leadership, Replica};
-use anneal_template::KNOWN;
 use tokio::sync::broadcast;
 use tokio::time::Instant;
 

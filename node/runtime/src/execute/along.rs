@@ -36,9 +36,11 @@ pub(super) async fn complete(
     }
     let registry = Arc::clone(&shared.surroundings.registry);
     let replaced_along = shared.surroundings.replaced_along;
+    let evaluator = Arc::clone(&shared.surroundings.evaluator);
     let name = ctx.resource.clone();
-    let asked =
-        tokio::task::spawn_blocking(move || replaced_along(&registry, &replica, stack, &name));
+    let asked = tokio::task::spawn_blocking(move || {
+        replaced_along(&*evaluator, &registry, &replica, stack, &name)
+    });
     let found = tokio::select! {
         found = asked => found.unwrap_or_else(|error| Err(error.to_string())),
         why = super::call::over(ctx) => Err(why.to_owned()),

@@ -1,10 +1,10 @@
 //! By what Heat's clients know a nested stack: that is what `get_resource` gives for it.
 
+use anneal_definition::nested::is_group;
 use anneal_heat::Nested;
 use anneal_resource::parameters::read_parameters;
 use anneal_statemachine::row::{Action, DefinitionRow};
 use anneal_store::replica::Rows;
-use anneal_template::is_group;
 
 use super::facts::Facts;
 

@@ -5,6 +5,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use anneal_definition::{EvaluateError, Evaluator, body::external_id};
 use anneal_provider::{
     ActionKind, Aim, Applied, ApplyRequest, BootTime, CallContext, Certain, Heard, ImportRequest,
     LookUpRequest, Prior, Progress, Provider, ReadRequest, Registry, Seals, Signal,
@@ -21,7 +22,6 @@ use anneal_statemachine::command::{ActionResult, Done, Existing, Looked};
 use anneal_statemachine::digest::fingerprint;
 use anneal_statemachine::row::{Action, DefinitionRow};
 use anneal_store::{cluster_id::when_made, replica::Rows};
-use anneal_template::{EvaluateError, evaluate_partial, external_id};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -34,6 +34,8 @@ use super::{import, nested, refer, signals};
 /// What all calls of one engine have in common.
 #[derive(Clone)]
 pub struct Surroundings {
+    /// Computes the properties of a definition.
+    pub evaluator: Arc<dyn Evaluator>,
     /// The providers.
     pub registry: Arc<Registry>,
     /// Names the cluster in what providers tag.
@@ -61,6 +63,7 @@ pub(crate) struct Order {
     /// Whom to ask.
     pub(crate) provider: Arc<dyn Provider>,
     registry: Arc<Registry>,
+    evaluator: Arc<dyn Evaluator>,
     definition: Arc<DefinitionRow>,
     properties: Properties,
     used: Option<Used>,
@@ -109,6 +112,7 @@ impl Order {
         let mut order = Self {
             provider: Arc::clone(provider),
             registry: Arc::clone(&surroundings.registry),
+            evaluator: Arc::clone(&surroundings.evaluator),
             properties: Properties::new(),
             used: None,
             secrets: Secrets::default(),
@@ -250,7 +254,7 @@ impl Order {
             Ok(values) => values,
             Err(unreadable) => return Ok(Some(verdict::refused(unreadable.to_string()))),
         };
-        let evaluated = match anneal_template::evaluate(&self.definition.body, &values) {
+        let evaluated = match self.evaluator.evaluate(&self.definition.body, &values) {
             Ok(evaluated) => evaluated,
             Err(error @ (EvaluateError::NotKnown(_) | EvaluateError::StackIdNotKnown)) => {
                 return Ok(Some(verdict::declined(error.to_string())));
@@ -286,7 +290,10 @@ impl Order {
         let Ok(values) = self.values(rows, walked)? else {
             return Ok(());
         };
-        if let Ok(evaluated) = evaluate_partial(&self.definition.body, &values) {
+        if let Ok(evaluated) = self
+            .evaluator
+            .evaluate_partial(&self.definition.body, &values)
+        {
             let made_from = serde_json::Value::Object(made_from.clone());
             let secrets = self.secrets(rows, &values, &made_from, &evaluated.sensitive)?;
             self.used = Some(Used {
@@ -371,7 +378,10 @@ impl Order {
     fn certain(&self) -> Option<(Properties, Vec<String>)> {
         let stack = self.facts.assignment.stack.to_string();
         let nothing = Values::collect(stack, &[], &Produced::default(), |_| None).ok()?;
-        let evaluated = evaluate_partial(&self.definition.body, &nothing).ok()?;
+        let evaluated = self
+            .evaluator
+            .evaluate_partial(&self.definition.body, &nothing)
+            .ok()?;
         let top = |pointer: &String| {
             let name = pointer.split('/').nth(1).unwrap_or_default();
             name.replace("~1", "/").replace("~0", "~")

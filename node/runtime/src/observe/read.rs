@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anneal_definition::Evaluated;
 use anneal_proto::engine::v1 as proto;
 use anneal_provider::{
     BootTime, CallContext, Observed, Prior, PropertyDifference, ReadRequest, Registry,
@@ -28,7 +29,6 @@ use anneal_store::{
     codec,
     replica::{Replica, Rows},
 };
-use anneal_template::{Evaluated, evaluate};
 use prost::Message;
 use serde_json::Value;
 use tokio::sync::{Semaphore, mpsc};
@@ -253,7 +253,7 @@ impl Reader {
             let why = "the stack has just been changed";
             return Ok(Outcome::PassedOver(why.to_owned()));
         };
-        let external_id = anneal_template::external_id(&settled.definition.body);
+        let external_id = anneal_definition::body::external_id(&settled.definition.body);
         let request = ReadRequest {
             type_name,
             prior: Prior {
@@ -339,7 +339,8 @@ impl Reader {
             },
         );
         let values = values.ok();
-        Ok(values.and_then(|values| evaluate(&settled.definition.body, &values).ok()))
+        let evaluator = &self.surroundings.evaluator;
+        Ok(values.and_then(|values| evaluator.evaluate(&settled.definition.body, &values).ok()))
     }
 
     /// The differences with what is secret in this resource masked, whoever it came from.

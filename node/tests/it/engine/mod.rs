@@ -407,7 +407,10 @@ pub(crate) async fn try_submit(
 }
 
 pub(crate) fn submitter(member: &Member) -> Submitter {
-    let compiler = Compiler::new(Arc::new(member.context().providers.clone()));
+    let compiler = Compiler::new(
+        Arc::clone(&member.context().frontend),
+        Arc::new(member.context().providers.clone()),
+    );
     Submitter::new(member.replica().clone(), compiler)
 }
 

@@ -26,6 +26,7 @@ use std::{
 use anneal_planner::submit::{
     Refused, read_fragment, read_head, read_parameters, values::is_secret_by_type,
 };
+use anneal_definition::{nested::is_kept, provider::HOSTED};
 use anneal_provider::Registry;
 use anneal_statemachine::{
     StateMachine,
@@ -34,7 +35,6 @@ use anneal_statemachine::{
     row::{RowKey, RowValue},
 };
 use anneal_store::replica::Replica;
-use anneal_template::{HOSTED, is_kept};
 use bytes::Bytes;
 use serde_json::Value;
 

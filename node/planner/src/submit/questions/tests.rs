@@ -6,6 +6,7 @@ use anneal_provider::{
     Applied, ApplyRequest, CallContext, Failure, Kind, LookUpRequest, Observed, Plan, PlanRequest,
     ReadRequest,
 };
+use anneal_template::Hot;
 use async_trait::async_trait;
 use tokio::sync::Barrier;
 
@@ -104,7 +105,7 @@ fn received(template: &str) -> Received {
 async fn told(cloud: &Arc<Cloud>, template: &str, within: Duration) -> Vec<String> {
     let mut registry = Registry::empty();
     registry.add(Arc::<Cloud>::clone(cloud)).unwrap();
-    let compiler = Compiler::new(Arc::new(registry));
+    let compiler = Compiler::new(Arc::new(Hot), Arc::new(registry));
     let received = received(template);
     let (limits, document) = (Arc::clone(&compiler.limits), received.document.data.clone());
     let validated = tokio::task::spawn_blocking(move || compiler.validate(&received));
@@ -113,7 +114,7 @@ async fn told(cloud: &Arc<Cloud>, template: &str, within: Duration) -> Vec<Strin
             .questions
             .answers_within(within)
             .await
-            .told(&document, &limits),
+            .told(&Hot, &document, &limits),
         Err(refused) => Err(refused),
     };
     let problems = match answers {

@@ -1,0 +1,368 @@
+//! The budget of one submission: steps, memory and expanded resources, plus cancellation.
+//!
+//! [`Limits`] bounds single values. A template can repeat a bounded cost any number of times, so
+//! every operation that is not linear in the submitted text also charges the [`Budget`].
+//!
+//! The budget is installed for the current thread by [`Budget::run`] instead of being passed as an
+//! argument, so that no path through the parser, compiler or evaluator can miss it. Steps count
+//! work, not time: the same input exhausts the budget at the same place on every machine.
+//!
+//! Exhaustion is permanent. Code that cannot return an error may therefore stop early with an
+//! incomplete value, because every entry point checks the budget before it returns a result.
+
+use std::any::Any;
+use std::cell::RefCell;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::limits::Limits;
+
+/// Bytes that can be copied or scanned in one step, which takes about 100 ns in a release build.
+pub const BYTES_PER_STEP: usize = 256;
+/// Names that can be compared in one step.
+pub const KEYS_PER_STEP: usize = 16;
+/// Steps that each compiled resource or evaluated definition adds to the budget. An ordinary
+/// resource takes about 20, so the size of a stack alone never exhausts the budget.
+const STEPS_PER_RESOURCE: u64 = 2_000;
+/// Working memory that each resource adds to the budget, in bytes.
+const BYTES_PER_RESOURCE: usize = 2 << 10;
+/// Smallest request to the [`Allowance`](crate::Allowance), in bytes: each request takes a lock.
+const RESERVATION_BYTES: usize = 64 << 10;
+
+/// Maximum nesting depth of conditions, counting both operators and references to named conditions.
+/// Each level takes stack space.
+const MAX_CONDITION_DEPTH: usize = 256;
+
+thread_local! {
+    static CURRENT: RefCell<Option<Budget>> = const { RefCell::new(None) };
+}
+
+/// The reason why a [`Budget`] stopped the work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Exhausted {
+    /// The work exceeds [`Limits::steps`].
+    #[error(
+        "evaluating the template takes more than {0} steps: simplify its functions and nested \
+         templates, split the stack, or raise --max-template-steps"
+    )]
+    Steps(u64),
+    /// The values exceed [`Limits::working_bytes`].
+    #[error(
+        "evaluating the template needs more than {} MiB of working memory: use smaller values or \
+         fewer copies of them, or split the stack", .0 >> 20
+    )]
+    Memory(usize),
+    /// The expansion exceeds [`Limits::expanded_resources`].
+    #[error(
+        "nested templates and groups expand to more than {0} resources: lower the counts, or split \
+         the stack"
+    )]
+    Expansion(usize),
+    /// The [`Allowance`](crate::Allowance) refused more memory.
+    #[error("there is not enough free memory to evaluate the template")]
+    OutOfMemory,
+    /// [`Budget::cancel`] was called.
+    #[error("the request was cancelled")]
+    Cancelled,
+}
+
+impl From<Exhausted> for String {
+    fn from(exhausted: Exhausted) -> Self {
+        exhausted.to_string()
+    }
+}
+
+/// Limits the total work done for one request. Clones share the same counters.
+#[derive(Clone, Debug)]
+pub struct Budget(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    limits: Limits,
+    cancelled: Arc<AtomicBool>,
+    usage: Mutex<Usage>,
+    /// At most one value of each type; see [`with_cache`].
+    caches: Mutex<Vec<Box<dyn Any + Send>>>,
+}
+
+#[derive(Debug, Default)]
+struct Usage {
+    steps_left: u64,
+    live: Live,
+    /// Bytes granted by the allowance so far, which is the peak of `live.bytes`.
+    reserved_bytes: usize,
+    exhausted: Option<Exhausted>,
+}
+
+/// Usage that ends when the compilation or evaluation returns.
+#[derive(Clone, Copy, Debug, Default)]
+struct Live {
+    bytes: usize,
+    /// Resources of the root template and of all expansions.
+    resources: usize,
+    expanded: usize,
+    /// Number of [`metered`] calls on the stack.
+    depth: usize,
+    condition_depth: usize,
+}
+
+impl Budget {
+    /// Creates an unused budget.
+    pub fn new(limits: &Limits) -> Self {
+        Self::cancelled_by(limits, Arc::default())
+    }
+
+    fn cancelled_by(limits: &Limits, cancelled: Arc<AtomicBool>) -> Self {
+        let usage = Usage {
+            steps_left: limits.steps,
+            ..Usage::default()
+        };
+        Self(Arc::new(Shared {
+            limits: limits.clone(),
+            cancelled,
+            usage: Mutex::new(usage),
+            caches: Mutex::default(),
+        }))
+    }
+
+    /// Creates an unused budget that is cancelled together with the current thread's budget.
+    pub fn child(limits: &Limits) -> Self {
+        let cancelled = with_current(|parent| Arc::clone(&parent.0.cancelled));
+        Self::cancelled_by(limits, cancelled.unwrap_or_default())
+    }
+
+    /// Runs `job`, and charges this budget for all work that the crate does on the current thread.
+    ///
+    /// If `job` ignores errors, the caller must check [`Self::exhausted`] before using the result.
+    pub fn run<T>(&self, job: impl FnOnce() -> T) -> T {
+        struct Restore(Option<Budget>);
+        impl Drop for Restore {
+            fn drop(&mut self) {
+                CURRENT.set(self.0.take());
+            }
+        }
+        let _restore = Restore(CURRENT.replace(Some(self.clone())));
+        job()
+    }
+
+    /// Makes the next charge fail. May be called from any thread.
+    pub fn cancel(&self) {
+        self.0.cancelled.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns the reason why a charge has failed, if any has.
+    pub fn exhausted(&self) -> Option<Exhausted> {
+        self.usage().exhausted
+    }
+
+    fn usage(&self) -> MutexGuard<'_, Usage> {
+        self.0.usage.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn with_current<T>(read: impl FnOnce(&Budget) -> T) -> Option<T> {
+    CURRENT.with_borrow(|current| current.as_ref().map(read))
+}
+
+/// Applies a charge to the current budget, if there is one, and records the first failure.
+fn charge(apply: impl FnOnce(&mut Usage, &Limits) -> Result<(), Exhausted>) -> Charged {
+    let charged = with_current(|budget| {
+        let mut usage = budget.usage();
+        if usage.exhausted.is_none() {
+            usage.exhausted = match budget.0.cancelled.load(Ordering::Relaxed) {
+                true => Some(Exhausted::Cancelled),
+                false => apply(&mut usage, &budget.0.limits).err(),
+            };
+        }
+        usage.exhausted
+    });
+    charged.flatten().map_or(Ok(()), Err)
+}
+
+/// The result of a charge.
+pub type Charged = Result<(), Exhausted>;
+
+/// Runs an entry point of this crate on the caller's budget, or on a new one if there is none.
+/// Memory and resources that `job` charged are released when it returns; steps are not.
+pub fn metered<T>(limits: &Limits, job: impl FnOnce() -> T) -> T {
+    let Some(budget) = with_current(Budget::clone) else {
+        return Budget::new(limits).run(|| metered(limits, job));
+    };
+    let before = budget.usage().live;
+    budget.usage().live.depth += 1;
+    let result = job();
+    budget.usage().live = before;
+    result
+}
+
+/// Returns the nesting depth of the running entry points.
+pub fn depth() -> usize {
+    with_current(|budget| budget.usage().live.depth).unwrap_or(0)
+}
+
+/// Returns the reason why a charge has failed, if any has.
+pub fn exhausted() -> Option<Exhausted> {
+    with_current(Budget::exhausted).flatten()
+}
+
+/// Charges steps. `spend(0)` only checks for exhaustion and cancellation.
+pub fn spend(steps: usize) -> Charged {
+    charge(|usage, limits| {
+        let left = usage.steps_left.checked_sub(steps as u64);
+        usage.steps_left = left.ok_or(Exhausted::Steps(limits.steps))?;
+        Ok(())
+    })
+}
+
+/// Charges the steps for copying or scanning `bytes`.
+pub fn spend_bytes(bytes: usize) -> Charged {
+    spend(1 + bytes / BYTES_PER_STEP)
+}
+
+/// Adds steps for work that is proportional to the submitted text.
+pub fn credit(steps: u64) {
+    with_current(|budget| {
+        let mut usage = budget.usage();
+        usage.steps_left = usage.steps_left.saturating_add(steps);
+    });
+}
+
+/// Adds the steps of one resource.
+pub fn credit_resource() {
+    credit(STEPS_PER_RESOURCE);
+}
+
+/// Counts resources before they are compiled. `expanded` is true for the resources of a nested
+/// template or group.
+pub fn admit(count: usize, expanded: bool) -> Charged {
+    charge(|usage, limits| {
+        let live = &mut usage.live;
+        live.resources = live.resources.saturating_add(count);
+        if expanded {
+            live.expanded = live.expanded.saturating_add(count);
+        }
+        match live.expanded > limits.expanded_resources() {
+            true => Err(Exhausted::Expansion(limits.expanded_resources())),
+            false => Ok(()),
+        }
+    })
+}
+
+/// Fails if `count` more expanded resources would not be admitted.
+pub fn check_expansion(count: usize) -> Charged {
+    charge(|usage, limits| {
+        match usage.live.expanded.saturating_add(count) > limits.expanded_resources() {
+            true => Err(Exhausted::Expansion(limits.expanded_resources())),
+            false => Ok(()),
+        }
+    })
+}
+
+/// Charges memory that stays allocated until the entry point returns.
+pub fn retain(bytes: usize) -> Charged {
+    charge(|usage, limits| {
+        usage.live.bytes = usage.reserve(bytes, limits)?;
+        Ok(())
+    })
+}
+
+/// Checks that there is room for a temporary allocation.
+pub fn probe(bytes: usize) -> Charged {
+    charge(|usage, limits| usage.reserve(bytes, limits).map(drop))
+}
+
+/// Checks that there is room for the values that result from parsing or splitting `text`.
+pub fn probe_values_in(text: &str) -> Charged {
+    /// Memory of one value, once as JSON and once as a `Value`, in bytes.
+    const VALUE_BYTES: usize = 200;
+    let separators = text.bytes().filter(|byte| b",[{".contains(byte)).count();
+    spend(separators)?;
+    probe(separators * VALUE_BYTES + text.len())
+}
+
+/// Charges memory until the returned guard is dropped.
+pub fn hold(bytes: usize) -> Result<Held, Exhausted> {
+    retain(bytes).map(|()| Held(bytes))
+}
+
+/// Memory that is charged until this guard is dropped.
+#[must_use]
+pub struct Held(usize);
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        with_current(|budget| {
+            let live = &mut budget.usage().live;
+            live.bytes = live.bytes.saturating_sub(self.0);
+        });
+    }
+}
+
+/// Counts one level of a condition until the returned guard is dropped.
+pub fn enter_condition() -> Result<ConditionLevel, String> {
+    let depth = with_current(|budget| {
+        let live = &mut budget.usage().live;
+        live.condition_depth += 1;
+        live.condition_depth
+    });
+    let level = ConditionLevel;
+    match depth.unwrap_or(0) > MAX_CONDITION_DEPTH {
+        true => Err(format!(
+            "conditions are nested more than {MAX_CONDITION_DEPTH} levels deep; simplify them"
+        )),
+        false => Ok(level),
+    }
+}
+
+/// A nesting level of a condition that is being evaluated.
+#[must_use]
+pub struct ConditionLevel;
+
+impl Drop for ConditionLevel {
+    fn drop(&mut self) {
+        with_current(|budget| budget.usage().live.condition_depth -= 1);
+    }
+}
+
+impl Usage {
+    /// Makes room for `bytes` more, and returns the new total.
+    fn reserve(&mut self, bytes: usize, limits: &Limits) -> Result<usize, Exhausted> {
+        let total = self.live.bytes.saturating_add(bytes);
+        let for_resources = self.live.resources.saturating_mul(BYTES_PER_RESOURCE);
+        let limit = limits.working_bytes.saturating_add(for_resources);
+        if total > limit {
+            return Err(Exhausted::Memory(limit));
+        }
+        if total > self.reserved_bytes {
+            let more = (total - self.reserved_bytes).max(RESERVATION_BYTES);
+            if !limits.memory.grants(more) {
+                return Err(Exhausted::OutOfMemory);
+            }
+            self.reserved_bytes += more;
+        }
+        Ok(total)
+    }
+}
+
+/// Gives access to the current budget's cache of type `C`, which is created on first use and
+/// dropped with the budget. Returns `None` if no budget is running. `access` must not call this
+/// function again.
+pub(crate) fn with_cache<C: Any + Default + Send, T>(
+    access: impl FnOnce(&mut C) -> T,
+) -> Option<T> {
+    with_current(|budget| {
+        let mut caches = budget
+            .0
+            .caches
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if !caches.iter().any(|cache| cache.is::<C>()) {
+            caches.push(Box::new(C::default()));
+        }
+        caches
+            .iter_mut()
+            .find_map(|cache| cache.downcast_mut())
+            .map(access)
+    })
+    .flatten()
+}

@@ -1,0 +1,19 @@
+//! Finds the source position of a field, for problems that are detected after compilation.
+
+use crate::problem::Position;
+
+/// One step into a text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step<'p> {
+    /// To the value of a key.
+    Key(&'p str),
+    /// To an item of a list, from 0.
+    Item(usize),
+}
+
+/// Maps field paths to positions in one source text.
+pub trait Locator {
+    /// Returns the position of the value at `path`, or of its nearest ancestor that is written in
+    /// the source. Returns `None` if not even the first `needed` steps are written there.
+    fn find(&self, path: &[Step<'_>], needed: usize) -> Option<Position>;
+}

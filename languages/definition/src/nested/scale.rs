@@ -1,0 +1,115 @@
+//! The part of an `AutoScalingGroup`'s stored state that scaling policies read and write.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Value as Json, json};
+
+use super::KEPT;
+use crate::definition::ParameterValues;
+
+/// The key of the size that a policy requests. The next compilation consumes it.
+pub const SCALED_TO: &str = "scaled_to";
+/// The key of [`Scale::scaled_ms`].
+pub const SCALED_MS: &str = "scaled_ms";
+/// The key of the [`LastScaling`].
+pub const LAST_SCALING: &str = "last_scaling";
+/// The key of [`LastScaling::group_cooldown`].
+pub const GROUP_COOLDOWN: &str = "group_cooldown";
+
+/// The size and bounds of a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Scale {
+    /// The number of members, or the number that a policy has requested.
+    pub size: u64,
+    /// The group's `min_size`.
+    pub min: u64,
+    /// The group's `max_size`.
+    pub max: u64,
+    /// The arrival of the last signal that changed the size, in milliseconds since 1970.
+    pub scaled_ms: Option<u64>,
+}
+
+impl Scale {
+    /// Reads the scale of `group`. Returns `None` if that is not an `AutoScalingGroup`.
+    pub fn of(values: &ParameterValues, group: &str) -> Option<Self> {
+        let kept = &values.get(&format!("{KEPT}{group}"))?.value;
+        let number = |name: &str| kept.get(name).and_then(Json::as_u64);
+        Some(Self {
+            size: number(SCALED_TO).or(number("size"))?,
+            min: number("min")?,
+            max: number("max")?,
+            scaled_ms: number(SCALED_MS),
+        })
+    }
+
+    /// Requests this size from the next compilation.
+    pub fn put(self, values: &mut ParameterValues, group: &str) {
+        if let Some(kept) = state_mut(values, group) {
+            kept.insert(SCALED_TO.to_owned(), self.size.into());
+            kept.insert(SCALED_MS.to_owned(), self.scaled_ms.into());
+        }
+    }
+}
+
+/// The last resize by a policy, with the cooldowns that were declared then. A later template
+/// cannot shorten them, so a signal that was ignored stays ignored.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct LastScaling {
+    /// The policy that was signalled.
+    pub policy: String,
+    /// The log index of the signal.
+    pub index: u64,
+    /// The revision that resized the group.
+    pub revision: u64,
+    /// The `cooldown` of each of the group's policies that sets one, in seconds.
+    pub policy_cooldowns: BTreeMap<String, f64>,
+    /// The group's own `cooldown` in seconds. The compilation that resizes the group sets it.
+    pub group_cooldown: f64,
+}
+
+impl LastScaling {
+    /// Reads the record of `group`. Returns `None` if no resize is recorded.
+    pub fn of(values: &ParameterValues, group: &str) -> Option<Self> {
+        let kept = &values.get(&format!("{KEPT}{group}"))?.value;
+        let last = kept.get(LAST_SCALING)?;
+        let cooldowns = last["policy_cooldowns"].as_object()?.iter();
+        Some(Self {
+            policy: last["policy"].as_str()?.to_owned(),
+            index: last["index"].as_u64()?,
+            revision: last["revision"].as_u64()?,
+            policy_cooldowns: cooldowns
+                .filter_map(|(policy, seconds)| Some((policy.clone(), seconds.as_f64()?)))
+                .collect(),
+            group_cooldown: last[GROUP_COOLDOWN].as_f64().unwrap_or(0.0),
+        })
+    }
+
+    /// Stores the record with `group`.
+    pub fn put(&self, values: &mut ParameterValues, group: &str) {
+        let last = json!({
+            "policy": self.policy, "index": self.index, "revision": self.revision,
+            "policy_cooldowns": self.policy_cooldowns, GROUP_COOLDOWN: self.group_cooldown,
+        });
+        if let Some(kept) = state_mut(values, group) {
+            kept.insert(LAST_SCALING.to_owned(), last);
+        }
+    }
+
+    /// Returns the seconds after this resize in which signals to `policy` are ignored: the cooldown
+    /// of the policy that resized the group, or that of `policy` if it is longer.
+    pub fn cooldown_of(&self, policy: &str) -> f64 {
+        let of = |policy: &str| {
+            let own = self.policy_cooldowns.get(policy);
+            own.copied().unwrap_or(self.group_cooldown)
+        };
+        of(&self.policy).max(of(policy))
+    }
+}
+
+fn state_mut<'v>(
+    values: &'v mut ParameterValues,
+    group: &str,
+) -> Option<&'v mut Map<String, Json>> {
+    let kept = values.get_mut(&format!("{KEPT}{group}"))?;
+    kept.value.as_object_mut()
+}

@@ -1,0 +1,125 @@
+//! Compiles regular expressions on the [`budget`], and estimates the cost of searches.
+//!
+//! Neither compiling nor searching can be interrupted, so both are charged in advance.
+
+use std::collections::BTreeMap;
+use std::ops::Deref;
+use std::sync::Arc;
+
+use regex::{Regex, RegexBuilder};
+
+use super::Pattern;
+use crate::budget::{self, Charged, Exhausted};
+
+/// Size limits that are tried in turn, in bytes, because the `regex` crate does not report the size
+/// of a compiled pattern. The last one is that crate's default.
+const SIZE_CLASSES: [usize; 4] = [8 << 10, 128 << 10, 1 << 20, 10 << 20];
+/// Bytes of a compiled pattern that are built in one step.
+pub(super) const COMPILED_BYTES_PER_STEP: usize = 16;
+/// Bytes of one state of a compiled pattern.
+const STATE_BYTES: usize = 32;
+/// Parser memory for each byte of a pattern, in bytes.
+const SYNTAX_BYTES: usize = 256;
+/// Parser memory for a character class, in bytes: `\w` has about 800 Unicode ranges.
+const CLASS_BYTES: usize = 8 << 10;
+/// States that a search advances by one byte in one step.
+const TRANSITIONS_PER_STEP: usize = 64;
+/// Total size of the cached patterns at which the cache is emptied, in bytes.
+const CACHE_BYTES: usize = 64 << 20;
+
+/// Patterns that were compiled on one budget. A pattern in a nested template or a resource type is
+/// used by every instance.
+#[derive(Debug, Default)]
+pub(super) struct PatternCache {
+    pub(super) searching: BTreeMap<String, Arc<Linear>>,
+    pub(super) whole: BTreeMap<String, Arc<Pattern>>,
+    bytes: usize,
+}
+
+impl PatternCache {
+    /// Makes room for a pattern of this size.
+    pub(super) fn make_room(&mut self, bytes: usize) {
+        if self.bytes > CACHE_BYTES {
+            *self = Self::default();
+        }
+        self.bytes += bytes;
+    }
+}
+
+/// A compiled pattern without look-around or back-references.
+#[derive(Debug)]
+pub struct Linear {
+    regex: Regex,
+    /// Upper bound of the memory of the pattern and its capture groups, in bytes.
+    pub bytes: usize,
+    /// Estimate of the number of states that can be active at the same time.
+    width: usize,
+}
+
+impl Linear {
+    /// Compiles a pattern. The inner error means that the pattern is invalid.
+    pub(super) fn compile(pattern: &str) -> Result<Result<Self, regex::Error>, Exhausted> {
+        let classes = pattern.bytes().filter(|byte| b"\\[".contains(byte)).count();
+        let syntax_bytes = pattern.len() * SYNTAX_BYTES + classes * CLASS_BYTES;
+        let mut too_big = regex::Error::CompiledTooBig(0);
+        for size in SIZE_CLASSES {
+            budget::probe(syntax_bytes + size)?;
+            budget::spend_bytes(syntax_bytes)?;
+            budget::spend(size / COMPILED_BYTES_PER_STEP)?;
+            match RegexBuilder::new(pattern).size_limit(size).build() {
+                Ok(regex) => return Self::of(regex, size).map(Ok),
+                Err(error @ regex::Error::CompiledTooBig(_)) => too_big = error,
+                Err(error) => return Ok(Err(error)),
+            }
+        }
+        Ok(Err(too_big))
+    }
+
+    fn of(regex: Regex, size: usize) -> Result<Self, Exhausted> {
+        // A search stores two offsets per capture group for every current and next state, which
+        // adds `STATE_BYTES` per state for each group.
+        let bytes = size.saturating_mul(regex.captures_len());
+        budget::probe(bytes)?;
+        let width = unrolled_length(regex.as_str()).min(size / STATE_BYTES);
+        Ok(Self {
+            regex,
+            bytes,
+            width,
+        })
+    }
+
+    /// Charges one search through `text`.
+    pub fn charge_search(&self, text: &str) -> Charged {
+        let reachable = text.len().saturating_mul(self.as_str().len());
+        let transitions = text.len().saturating_mul(self.width.min(reachable));
+        budget::spend(1 + transitions / TRANSITIONS_PER_STEP)
+    }
+}
+
+impl Deref for Linear {
+    type Target = Regex;
+
+    fn deref(&self) -> &Regex {
+        &self.regex
+    }
+}
+
+/// Estimates the length of a pattern with its counted repetitions (`a{3}`) written out.
+fn unrolled_length(pattern: &str) -> usize {
+    let (mut length, mut factor) = (pattern.len(), 1_usize);
+    let mut before = "";
+    for part in pattern.split('{') {
+        let counts = part.split_once('}').map_or("", |(counts, _)| counts);
+        let counts = counts
+            .split(',')
+            .filter_map(|count| count.trim().parse().ok());
+        match counts.max() {
+            Some(count) if before.ends_with([')', '}']) => factor = factor.saturating_mul(count),
+            Some(count) => length = length.saturating_add(count),
+            None => {}
+        }
+        factor = factor.max(1);
+        before = part;
+    }
+    length.saturating_mul(factor)
+}

@@ -1,0 +1,216 @@
+//! `get_resource` and `get_attr`: what refers to other resources, and whether it may.
+
+use anneal_definition::body::GET_RESOURCE;
+use anneal_definition::problem::Reported;
+use anneal_definition::value::{Entries, Value};
+use anneal_definition::{Reference, TypeSchema};
+
+use super::{Folder, Neighbour};
+use crate::compile::nested::OF_MEMBER;
+use crate::function::{self, Function};
+use crate::tree::Entry;
+
+/// Memory of a `get_attr` call beside the names in it, in bytes.
+const ATTRIBUTE_CALL_BYTES: usize = 400;
+
+impl<'a> Neighbour<'a> {
+    /// None if its type is not known.
+    fn schema(&self) -> Option<&'a TypeSchema> {
+        match self {
+            Self::Typed(schema) => Some(schema),
+            Self::Nesting(nest) => Some(nest.schema()),
+            Self::Missing | Self::LeftOut | Self::Untyped => None,
+        }
+    }
+}
+
+impl<'a, 't> Folder<'a, 't, '_> {
+    pub(super) fn get_resource(&mut self, entry: Entry<'t>) -> Result<Value, Reported> {
+        let mut argument = self.fold_present(entry.value)?;
+        if argument.strip() {
+            return Err(self.hidden_name(entry));
+        }
+        let Value::Text(resource) = argument else {
+            return Err(self.error(
+                entry.value,
+                format!(
+                    "get_resource takes the name of a resource, not {}",
+                    argument.in_words()
+                ),
+            ));
+        };
+        let schema = self.neighbour(&resource, entry)?.schema();
+        if schema.is_some_and(|schema| schema.no_reference_id) {
+            let message = format!(
+                "{resource} has no id that get_resource could give: name one of its attributes, as in get_attr: [{resource}, name]"
+            );
+            return Err(self.error(entry.value, message));
+        }
+        let resource = self.scope.level.name_of(&resource);
+        self.uses.references.insert(Reference {
+            resource: resource.clone(),
+            attribute: None,
+        });
+        Ok(Value::call(Function::GetResource, Value::Text(resource)))
+    }
+
+    pub(super) fn get_attr(&mut self, entry: Entry<'t>) -> Result<Value, Reported> {
+        let form = "get_attr takes [resource, attribute, key or index, …]";
+        let Value::List(mut parts) = self.fold_present(entry.value)? else {
+            return Err(self.error(entry.value, form));
+        };
+        if parts.iter().take(2).any(|part| part.unmarked().1) {
+            return Err(self.hidden_name(entry));
+        }
+        let resource = match parts.first() {
+            Some(Value::Text(resource)) => resource.clone(),
+            Some(other) if other.is_pending() => {
+                return Err(self.error(
+                    entry.value,
+                    "the name of the resource must not depend on resources",
+                ));
+            }
+            _ => return Err(self.error(entry.value, form)),
+        };
+        let neighbour = self.neighbour(&resource, entry)?;
+        if let (Neighbour::Nesting(nest), Some(Value::Text(_))) = (&neighbour, parts.get(1)) {
+            nest.name_attribute(&mut parts);
+        }
+        if let Some(Value::Text(attribute)) = parts.get(1) {
+            self.check_attribute(&resource, attribute, &neighbour, entry)?;
+        }
+        let resource = self.scope.level.name_of(&resource);
+        parts[0] = Value::Text(resource.clone());
+        match parts.get(1) {
+            None => self.all_attributes(&resource, &neighbour, entry),
+            Some(Value::Text(attribute)) => {
+                let attribute = Some(attribute.clone());
+                self.uses.references.insert(Reference {
+                    resource,
+                    attribute,
+                });
+                Ok(Value::call(Function::GetAttr, Value::List(parts)))
+            }
+            Some(other) if other.is_pending() => Err(self.error(
+                entry.value,
+                "the name of the attribute must not depend on resources",
+            )),
+            Some(_) => Err(self.error(entry.value, form)),
+        }
+    }
+
+    /// What `get_resource` gives where more is wanted than an id: this attribute, if the other resource has it.
+    pub(crate) fn whole(&mut self, value: Value, attribute: Option<&str>) -> Value {
+        let (Some(attribute), Value::Call(call)) = (attribute, &value) else {
+            return value;
+        };
+        let (GET_RESOURCE, Value::Text(resource)) = (call.function.name, &call.arguments) else {
+            return value;
+        };
+        let Neighbour::Typed(schema) = self.scope.neighbours.neighbour(resource) else {
+            return value;
+        };
+        if !schema.attributes.contains_key(attribute) {
+            return value;
+        }
+        self.uses.references.insert(Reference {
+            resource: resource.clone(),
+            attribute: Some(attribute.to_owned()),
+        });
+        let parts = [resource.as_str(), attribute].map(|part| Value::Text(part.to_owned()));
+        Value::call(Function::GetAttr, Value::List(parts.into()))
+    }
+
+    fn check_attribute(
+        &mut self,
+        resource: &str,
+        attribute: &str,
+        neighbour: &Neighbour<'_>,
+        entry: Entry<'t>,
+    ) -> Result<(), Reported> {
+        match neighbour.schema() {
+            Some(schema) if !schema.any_attribute && !schema.attributes.contains_key(attribute) => {
+                if matches!(neighbour, Neighbour::Nesting(_)) && attribute.starts_with(OF_MEMBER) {
+                    return Ok(());
+                }
+                let path = self.place.text();
+                let at = entry
+                    .value
+                    .items()
+                    .into_iter()
+                    .flatten()
+                    .nth(1)
+                    .unwrap_or(entry.value);
+                let known = schema.attributes.keys().map(String::as_str);
+                Err(self.reporter.unknown(
+                    at,
+                    path,
+                    &format!("attribute of {resource:?}:"),
+                    attribute,
+                    known,
+                ))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// A map of all attributes that the type names.
+    fn all_attributes(
+        &mut self,
+        resource: &str,
+        neighbour: &Neighbour<'_>,
+        entry: Entry<'t>,
+    ) -> Result<Value, Reported> {
+        // Its own problem has been told.
+        let schema = neighbour.schema().ok_or(Reported)?;
+        if schema.any_attribute && schema.attributes.is_empty() {
+            return Err(self.error(entry.value, format!("the type of {resource:?} does not name its attributes: name the one that is meant")));
+        }
+        let each = ATTRIBUTE_CALL_BYTES + 2 * resource.len();
+        let bytes: usize = schema
+            .attributes
+            .keys()
+            .map(|name| each + 3 * name.len())
+            .sum();
+        self.uses.attribute_bytes += bytes;
+        let charged = function::charge_result(bytes, self.uses.attribute_bytes);
+        charged.map_err(|exhausted| self.error(entry.key, exhausted))?;
+        let mut all = Entries::new();
+        for attribute in schema.attributes.keys() {
+            self.uses.references.insert(Reference {
+                resource: resource.to_owned(),
+                attribute: Some(attribute.clone()),
+            });
+            let parts = vec![
+                Value::Text(resource.to_owned()),
+                Value::Text(attribute.clone()),
+            ];
+            all.insert(
+                attribute.clone(),
+                Value::call(Function::GetAttr, Value::List(parts)),
+            );
+        }
+        Ok(Value::Map(all))
+    }
+
+    /// A resource that is referred to.
+    fn neighbour(&mut self, resource: &str, entry: Entry<'t>) -> Result<Neighbour<'a>, Reported> {
+        if let Some(what) = self.constant {
+            return Err(self.error(entry.key, format!("{what} cannot refer to resources")));
+        }
+        match self.scope.neighbours.neighbour(resource) {
+            found @ (Neighbour::Typed(_) | Neighbour::Untyped | Neighbour::Nesting(_)) => Ok(found),
+            Neighbour::LeftOut => Err(self.error(
+                entry.value,
+                format!("the resource {resource:?} is left out: its condition is false"),
+            )),
+            Neighbour::Missing => {
+                let path = self.place.text();
+                let names = self.scope.neighbours.names();
+                Err(self
+                    .reporter
+                    .unknown(entry.value, path, "resource", resource, names))
+            }
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! Estimates of the memory that expansion allocates, for the [budget](anneal_definition::budget).
+
+use anneal_definition::nested::Scale;
+use anneal_definition::value::{Entries, Value};
+use anneal_definition::{CompiledResource, ParameterValues, Reference};
+
+/// Memory of a name beside its characters, in bytes.
+pub(crate) const NAME_BYTES: usize = 48;
+/// Memory of a group member beside its properties, in bytes.
+const MEMBER_BYTES: usize = 256;
+/// The properties in which a group defines its members.
+const MEMBER_DEFINITIONS: [&str; 3] = ["resource_def", "resource", "resource_properties"];
+
+/// Returns the memory of a list of names.
+pub(crate) fn names_bytes<'n>(names: impl IntoIterator<Item = &'n String>) -> usize {
+    names.into_iter().map(|name| NAME_BYTES + name.len()).sum()
+}
+
+/// Returns the memory of a list of references.
+pub(crate) fn references_bytes(references: &[Reference]) -> usize {
+    let resources = references.iter().map(|reference| &reference.resource);
+    let attributes = references.iter().flat_map(|reference| &reference.attribute);
+    names_bytes(resources.chain(attributes))
+}
+
+/// Returns the memory of a resource's names and edges. Its texts have limits of their own.
+pub(crate) fn edges_bytes(resource: &CompiledResource) -> usize {
+    let edges = resource.definition.as_ref().map_or(0, |definition| {
+        references_bytes(&definition.references) + names_bytes(&definition.depends_on)
+    });
+    resource.name.len() + names_bytes(&resource.fragment.parameters) + edges
+}
+
+/// Returns the memory of one member of a group: each member has its own copy of the definition.
+pub(super) fn member_bytes(properties: &Entries) -> usize {
+    let definitions = MEMBER_DEFINITIONS.iter();
+    let definitions = definitions.filter_map(|name| properties.get(*name));
+    MEMBER_BYTES + definitions.map(Value::weight).sum::<usize>()
+}
+
+/// Predicts the number of members of the group at `path`, before they are allocated.
+pub(super) fn member_count(
+    properties: &Entries,
+    previous: Option<&ParameterValues>,
+    path: &str,
+) -> usize {
+    let size = |name: &str| match properties.get(name)?.unmarked().0 {
+        Value::Number(number) => number.as_u64(),
+        Value::List(types) => Some(types.len() as u64),
+        _ => None,
+    };
+    let declared = ["count", "resources", "min_size", "desired_capacity"].map(size);
+    let scaled = previous.and_then(|values| Scale::of(values, path));
+    let scaled = scaled.map(|scale| scale.size.min(size("max_size").unwrap_or(0)));
+    let count = declared.into_iter().chain([scaled]).flatten().max();
+    usize::try_from(count.unwrap_or(1)).unwrap_or(usize::MAX)
+}

@@ -1,0 +1,51 @@
+//! Names include cycles.
+//!
+//! A template may include itself as long as a condition or a zero count ends the recursion, and
+//! that is only known once its parameters are. Expansion is depth-first, so an endless recursion
+//! reaches the depth limit after a few expansions. The chain of enclosing templates then names the
+//! cycle, and no other template is expanded.
+
+use anneal_definition::Files;
+
+use super::{Around, LEVELS, Nest};
+use crate::compile::fold::Scope;
+
+/// Returns the error for a resource that is nested too deeply to be expanded.
+pub(super) fn depth_error(nest: &Nest, scope: Scope<'_>) -> String {
+    let cycle = match (nest, scope.level.around) {
+        (Nest::Template(loaded), around) => include_cycle(around, &loaded.path, scope.files),
+        (_, Some(around)) => include_cycle(around.outer, around.path, scope.files),
+        (_, None) => None,
+    };
+    match cycle {
+        Some(cycle) => format!(
+            "include cycle {cycle}: remove one of these includes, or end the recursion within \
+             {LEVELS} levels with a condition or a zero count"
+        ),
+        None => format!("templates and groups are nested more than {LEVELS} levels deep"),
+    }
+}
+
+/// Describes the cycle that `path` closes when the templates in `around` include it, as in
+/// `a.yaml → b.yaml → a.yaml`.
+///
+/// Files are also compared by content, because symbolic links give one file many paths.
+pub(crate) fn include_cycle(
+    around: Option<&Around<'_>>,
+    path: &str,
+    files: &Files,
+) -> Option<String> {
+    let enclosing = std::iter::successors(around, |around| around.outer);
+    let mut chain: Vec<&str> = enclosing.map(|around| around.path).collect();
+    chain.reverse();
+    chain.push(path);
+    let same = |a: &str, b: &str| a == b || files.get(a).is_some_and(|a| Some(a) == files.get(b));
+    // The innermost cycle is the one that does not end. It is shown from where it was entered.
+    let previous = |end: usize| (0..end).rfind(|start| same(chain[*start], chain[end]));
+    let mut ends = (1..chain.len()).rev();
+    let (mut start, mut end) = ends.find_map(|end| Some((previous(end)?, end)))?;
+    while start > 0 && same(chain[start - 1], chain[end - 1]) {
+        (start, end) = (start - 1, end - 1);
+    }
+    Some(chain[start..=end].join(" → "))
+}

@@ -1,0 +1,120 @@
+mod selection;
+
+use anneal_definition::nested::{SCALED_MS, SCALED_TO, Scale};
+use anneal_definition::{ParameterValue, ParameterValues};
+
+use super::*;
+
+fn members(group: Group, properties: Json, policy: Json, kept: Option<&Json>) -> Members {
+    let Value::Map(properties) = Value::from_json(&properties) else {
+        panic!("a map");
+    };
+    let before = Before {
+        kept,
+        path: "g",
+        deployed: None,
+        most: 10,
+    };
+    group.members(&properties, &policy, &before).unwrap()
+}
+
+fn names(members: &Members) -> String {
+    let names = members.members.iter().map(|member| member.name.as_str());
+    names.collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn what_was_removed_from_a_group_never_comes_again() {
+    let of = |count: u64, removed: Json| {
+        json!({
+            "count": count,
+            "resource_def": { "type": "T", "properties": { "a": ["x-%index%"] } },
+            "removal_policies": [{ "resource_list": removed }],
+        })
+    };
+    let first = members(Group::Resource, of(3, json!([])), Json::Null, None);
+    assert_eq!(names(&first), "0 1 2");
+    assert_eq!(
+        first.members[2].properties["a"],
+        Value::from_json(&json!(["x-2"]))
+    );
+    let second = members(
+        Group::Resource,
+        of(2, json!([1])),
+        Json::Null,
+        Some(&first.kept),
+    );
+    assert_eq!(names(&second), "0 2");
+    let third = members(
+        Group::Resource,
+        of(3, json!(["0"])),
+        Json::Null,
+        Some(&second.kept),
+    );
+    assert_eq!(names(&third), "2 3 4");
+    assert_eq!(third.removed, ["0", "1"]);
+}
+
+#[test]
+fn a_scaled_group_keeps_its_size_until_another_one_is_wanted() {
+    let of = |wanted: u64| {
+        json!({
+            "resource": { "type": "T" }, "min_size": 1, "max_size": 4, "desired_capacity": wanted,
+        })
+    };
+    let scaled =
+        |wanted, kept: Option<&Json>| members(Group::AutoScaling, of(wanted), Json::Null, kept);
+    let first = scaled(2, None);
+    assert_eq!(names(&first), "0 1");
+    let kept = ParameterValue {
+        value: first.kept,
+        hidden: true,
+        given: false,
+    };
+    let mut values = ParameterValues::from([("$group.g".to_owned(), kept)]);
+    let scale = Scale::of(&values, "g").unwrap();
+    assert_eq!((scale.size, scale.min, scale.max), (2, 1, 4));
+    let scale = Scale {
+        size: 3,
+        scaled_ms: Some(7),
+        ..scale
+    };
+    scale.put(&mut values, "g");
+    assert_eq!(
+        Scale::of(&values, "g"),
+        Some(scale),
+        "the next policy goes on from there"
+    );
+    let larger = scaled(2, Some(&values["$group.g"].value));
+    assert_eq!(larger.kept[SCALED_TO], Json::Null);
+    assert_eq!(larger.kept[SCALED_MS], 7);
+    assert_eq!(names(&larger), "0 1 2");
+    let wanted = scaled(1, Some(&larger.kept));
+    assert_eq!(names(&wanted), "2", "the oldest go first");
+    let most = scaled(4, Some(&wanted.kept));
+    assert_eq!(names(&most), "2 3 4 5");
+    let mut fewer = of(4);
+    (fewer["max_size"], fewer["desired_capacity"]) = (1.into(), Json::Null);
+    let bounded = members(Group::AutoScaling, fewer, Json::Null, Some(&most.kept));
+    assert_eq!(names(&bounded), "5");
+    let again = scaled(4, Some(&bounded.kept));
+    assert_eq!(names(&again), "5 6 7 8", "once there is room again");
+}
+
+#[test]
+fn a_group_from_elsewhere_keeps_its_members() {
+    let noted = |type_name: &str, names: &[&str]| {
+        let mut values = ParameterValues::new();
+        let names: Vec<String> = names.iter().map(ToString::to_string).collect();
+        let names = note_group(&mut values, "g", type_name, &names);
+        (names.join(" "), values["$group.g"].value.clone())
+    };
+    let (here, kept) = noted("OS::Heat::ResourceGroup", &["1", "3"]);
+    let properties = json!({"count": 2, "resource_def": {"type": "T"}});
+    let found = members(Group::Resource, properties, Json::Null, Some(&kept));
+    assert_eq!((&*here, &*names(&found)), ("1 3", "1 3"));
+    let (here, kept) = noted("OS::Heat::AutoScalingGroup", &["x7qk", "b2", "zz"]);
+    let properties = json!({"min_size": 1, "max_size": 4, "resource": {"type": "T"}});
+    let found = members(Group::AutoScaling, properties, Json::Null, Some(&kept));
+    assert_eq!((&*here, &*names(&found)), ("0 1 2", "0 1 2"));
+}

@@ -1,0 +1,97 @@
+//! A lower bound of the number of resources that a resource expands to, read from the source.
+//!
+//! Thirty templates that each include the next one twice expand to a billion resources. The budget
+//! would stop that, but only after millions of them have been compiled. The bound counts only
+//! resources without a condition and groups with a literal count; the budget covers the rest.
+
+use std::collections::BTreeMap;
+
+use anneal_definition::{Files, Limits};
+
+use super::LEVELS;
+use crate::environment::{Registry, is_template_file};
+use crate::files::{self, folder_of};
+use crate::tree::{NodeRef, Tree};
+
+/// Computes lower bounds, and reads each template once.
+pub(crate) struct SizeEstimator<'a> {
+    files: &'a Files,
+    registry: &'a Registry,
+    limits: &'a Limits,
+    /// Bounds by path.
+    templates: BTreeMap<&'a str, usize>,
+    /// Contents of the templates that are being read. A cycle counts as empty, so that the
+    /// expansion gets to name it.
+    enclosing: Vec<&'a [u8]>,
+}
+
+impl<'a> SizeEstimator<'a> {
+    pub(crate) fn new(files: &'a Files, registry: &'a Registry, limits: &'a Limits) -> Self {
+        Self {
+            files,
+            registry,
+            limits,
+            templates: BTreeMap::new(),
+            enclosing: Vec::new(),
+        }
+    }
+
+    /// Returns the bound for a resource of the root template, not counting the resource itself.
+    pub(crate) fn minimum(&mut self, resource: NodeRef<'_>) -> usize {
+        // Aliases for single resources can give any nested resource another type.
+        match self.registry.has_resource_aliases() {
+            true => 0,
+            false => self.resource(resource, "", 0).unwrap_or(0),
+        }
+    }
+
+    fn resource(&mut self, resource: NodeRef<'_>, folder: &str, depth: usize) -> Option<usize> {
+        let type_name = resource.get("type")?.text().filter(|_| depth < LEVELS)?;
+        let type_name = self.registry.resolve("", type_name).ok()?;
+        if is_template_file(&type_name) {
+            return self.template(&type_name, folder, depth + 1);
+        }
+        let properties = resource.get("properties")?;
+        let (count, member) = match type_name.as_str() {
+            "OS::Heat::ResourceGroup" => ("count", "resource_def"),
+            "OS::Heat::AutoScalingGroup" => ("min_size", "resource"),
+            _ => return None,
+        };
+        let count = properties.get(count)?.number()?.as_u64()?;
+        let count = usize::try_from(count).ok()?;
+        // The group itself reports a count that is too large, with a more specific message.
+        if count > self.limits.resources {
+            return None;
+        }
+        let each = self.resource(properties.get(member)?, folder, depth + 1);
+        Some(count.saturating_mul(each.unwrap_or(0).saturating_add(1)))
+    }
+
+    fn template(&mut self, name: &str, folder: &str, depth: usize) -> Option<usize> {
+        let (path, content) = files::find(self.files, folder, name)?;
+        if let Some(known) = self.templates.get(path.as_str()) {
+            return Some(*known);
+        }
+        if self.enclosing.contains(&&**content) {
+            return None;
+        }
+        self.enclosing.push(content);
+        let total = self.content(content, folder_of(path), depth).unwrap_or(0);
+        self.enclosing.pop();
+        self.templates.insert(path, total);
+        Some(total)
+    }
+
+    fn content(&mut self, content: &[u8], folder: &str, depth: usize) -> Option<usize> {
+        let tree = Tree::read(std::str::from_utf8(content).ok()?, self.limits).ok()?;
+        let mut total: usize = 0;
+        for entry in tree.root().get("resources")?.entries()? {
+            let inner = match entry.value.get("condition") {
+                None => self.resource(entry.value, folder, depth),
+                Some(_) => None,
+            };
+            total = total.saturating_add(inner.unwrap_or(0).saturating_add(1));
+        }
+        Some(total)
+    }
+}

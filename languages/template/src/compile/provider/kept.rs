@@ -1,0 +1,59 @@
+//! The secrets of providers from one revision to the next.
+
+use std::collections::BTreeSet;
+
+use anneal_definition::provider::PREFIX;
+use anneal_definition::{Limits, ParameterValue, ParameterValues};
+
+use crate::function::Function;
+use crate::tree::{NodeRef, Tree};
+
+/// Puts the secrets of now into the parameter values of an earlier revision: a password that was changed since is not what it
+/// was, and what was made since is still to be deleted. `texts`: the head and the environment of that revision.
+pub fn bring_provider_secrets(
+    values: &mut ParameterValues,
+    now: &ParameterValues,
+    texts: [&str; 2],
+) {
+    let used = parameters_of_providers(texts);
+    for (name, present) in now.iter().filter(|(_, present)| present.hidden) {
+        match values.get_mut(name) {
+            Some(value) if name.starts_with(PREFIX) => value.value = present.value.clone(),
+            Some(value) if used.contains(name) && value.hidden => *value = present.clone(),
+            None if name.starts_with(PREFIX) => {
+                let kept = ParameterValue {
+                    given: true,
+                    ..present.clone()
+                };
+                values.insert(name.clone(), kept);
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Every parameter that the providers of these texts ask for by name.
+fn parameters_of_providers(texts: [&str; 2]) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    // What was taken once can be read; what can't be read names nothing.
+    let trees: Vec<Tree> = texts
+        .iter()
+        .filter_map(|text| Tree::read(text, &Limits::default()).ok())
+        .collect();
+    let mut open: Vec<NodeRef<'_>> = trees
+        .iter()
+        .filter_map(|tree| tree.root().get("providers"))
+        .collect();
+    while let Some(node) = open.pop() {
+        open.extend(node.items().into_iter().flatten());
+        for entry in node.entries().into_iter().flatten() {
+            open.push(entry.value);
+            if node.len() == 1 && entry.name() == Function::GetParam.name() {
+                let listed = entry.value.items().and_then(|mut items| items.next());
+                let name = listed.unwrap_or(entry.value).text();
+                names.extend(name.map(str::to_owned));
+            }
+        }
+    }
+    names
+}

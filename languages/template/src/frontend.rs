@@ -1,0 +1,137 @@
+//! HOT as a [`Frontend`] of the planner.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use anneal_definition::nested::{DeployedGroups, Inside};
+use anneal_definition::{
+    Compiled, CompiledPatch, EvaluateError, Evaluated, EvaluatedOutput, Evaluator, Frontend, Input,
+    Limits, Locator, Lookup, ParameterValues, PartlyEvaluated, PatchInput, Problems, RenderError,
+    SourceText, StoredText, WholeText,
+};
+use serde_json::Value as Json;
+
+use crate::compile::nested::{Through, bring_heard, longest_pause_ms, nests, refusing};
+use crate::compile::provider::bring_provider_secrets;
+use crate::compile::{compile_update, inside};
+use crate::evaluate::{evaluate, evaluate_output, evaluate_partial};
+use crate::listed::declared_parameters;
+use crate::locate::Places;
+use crate::patch::{compile_patch, needs_whole, patched};
+use crate::render::render_template;
+
+/// The front end for Heat Orchestration Templates (HOT), including the CloudFormation syntax that
+/// Heat accepts.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Hot;
+
+impl Evaluator for Hot {
+    fn evaluate(&self, body: &[u8], lookup: &dyn Lookup) -> Result<Evaluated, EvaluateError> {
+        evaluate(body, lookup)
+    }
+
+    fn evaluate_partial(
+        &self,
+        body: &[u8],
+        lookup: &dyn Lookup,
+    ) -> Result<PartlyEvaluated, EvaluateError> {
+        evaluate_partial(body, lookup)
+    }
+
+    fn evaluate_output(
+        &self,
+        body: &[u8],
+        lookup: &dyn Lookup,
+    ) -> Result<EvaluatedOutput, EvaluateError> {
+        evaluate_output(body, lookup)
+    }
+
+    fn evaluate_inside(
+        &self,
+        body: &[u8],
+        inside: &Inside,
+        values: &dyn Lookup,
+    ) -> Result<EvaluatedOutput, EvaluateError> {
+        evaluate_output(body, &Through { inside, values })
+    }
+}
+
+impl Frontend for Hot {
+    fn compile(
+        &self,
+        input: &Input<'_>,
+        deployed: Option<&dyn DeployedGroups>,
+    ) -> Result<Compiled, Problems> {
+        compile_update(input, deployed)
+    }
+
+    fn needs_whole(
+        &self,
+        patch: SourceText<'_>,
+        environment: &str,
+        parameters: &ParameterValues,
+        limits: &Limits,
+    ) -> bool {
+        needs_whole(patch, environment, parameters, limits)
+    }
+
+    fn compile_patch(&self, input: &PatchInput<'_>) -> Result<CompiledPatch, Problems> {
+        compile_patch(input)
+    }
+
+    fn patched(
+        &self,
+        stored: StoredText<'_>,
+        patch: SourceText<'_>,
+        parameters: &BTreeMap<String, Json>,
+        limits: &Limits,
+    ) -> Result<WholeText, Problems> {
+        patched(stored, patch, parameters, limits)
+    }
+
+    fn render(
+        &self,
+        head: &str,
+        fragments: &mut dyn Iterator<Item = (Arc<str>, String)>,
+    ) -> Result<String, RenderError> {
+        render_template(head, fragments)
+    }
+
+    fn declared_parameters(&self, source: &str, limits: &Limits) -> Option<BTreeSet<String>> {
+        match declared_parameters(source, limits).ok()? {
+            Json::Object(declared) => Some(declared.into_iter().map(|(name, _)| name).collect()),
+            _ => Some(BTreeSet::new()),
+        }
+    }
+
+    fn locator(&self, source: &str, limits: &Limits) -> Box<dyn Locator> {
+        Box::new(Places::of(source, limits))
+    }
+
+    fn keep_across_rollback(
+        &self,
+        values: &mut ParameterValues,
+        present: &ParameterValues,
+        texts: [&str; 2],
+        has_resource: &dyn Fn(&str) -> bool,
+    ) {
+        bring_provider_secrets(values, present, texts);
+        bring_heard(values, present, has_resource);
+    }
+
+    fn nests(&self, type_name: &str) -> bool {
+        nests(type_name)
+    }
+
+    fn inside(&self, input: &Input<'_>, resource: &str) -> Result<Option<Inside>, Problems> {
+        inside(input, resource)
+    }
+
+    fn longest_pause_ms(&self, values: &ParameterValues, before: &ParameterValues) -> u64 {
+        longest_pause_ms(values, before)
+    }
+
+    fn refusing(&self, body: &[u8], why: &str) -> Option<Vec<u8>> {
+        refusing(body, why)
+    }
+}
