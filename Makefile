@@ -109,7 +109,7 @@ demo: ## build, converge a real stack, change it, break it, take it down
 demo-aws: ## the same with Terraform's provider for AWS and a stand-in for its cloud, on this machine
 	$(call first-build,$(DEMO))
 	@$(MAKE) --no-print-directory setup
-	@$(CARGO) build --profile $(DEMO) --locked -p anneal --bin anneal $(DEMO_FEATURES)
+	@$(CARGO) build --profile $(DEMO) --locked -p anneal --bin anneal $(DEMO_FEATURES) --features openpgp
 	@scripts/demo-aws.sh "$(CARGO_TARGET_DIR)/$(DEMO)" "$(CARGO_TARGET_DIR)/demo-aws"
 
 demo-openstack: openstack-cloud setup ## the same with a web server in the OpenStack cloud that the environment names: IMAGE=tiny FLAVOR=m1.nano PUBLIC_NETWORK=public

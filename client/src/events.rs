@@ -1,19 +1,14 @@
 //! The calls of the `Events` service.
 
-use anneal_proto::v1::{self, events_client::EventsClient};
+use anneal_proto::v1;
 
 use crate::{
-    client::{ANSWER_LIMIT, Client},
-    endpoint::Line,
+    client::Client,
     follow::{Follow, Goal},
     name::{Read, StackName},
     pages::Pages,
-    watch::{From, Watch},
+    watch::{From, Watch, on},
 };
-
-pub(crate) fn on(channel: Line) -> EventsClient<Line> {
-    EventsClient::new(channel).max_decoding_message_size(ANSWER_LIMIT)
-}
 
 impl Client {
     /// What is kept of a stack's events, oldest first; of one resource, or all.

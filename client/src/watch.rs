@@ -3,15 +3,16 @@
 
 use std::time::Duration;
 
+use anneal_proto::v1::events_client::EventsClient;
 use anneal_proto::v1::{self, watch_reply::Reply};
 use tokio::time::{sleep, timeout};
 use tonic::Streaming;
 
 use crate::{
     call::back_off,
-    client::Client,
+    client::{ANSWER_LIMIT, Client},
+    endpoint::Line,
     error::{Error, Verdict, judge},
-    events::on,
     name::StackName,
 };
 
@@ -218,4 +219,8 @@ impl Watch {
     fn is_seen(&self, at: Cursor) -> bool {
         matches!(self.from, From::After(cursor) if at <= cursor)
     }
+}
+
+pub(crate) fn on(channel: Line) -> EventsClient<Line> {
+    EventsClient::new(channel).max_decoding_message_size(ANSWER_LIMIT)
 }

@@ -9,16 +9,17 @@ mod hook;
 mod report;
 mod scope;
 
+pub use crate::digest::{Input, Reference};
 pub use change::{
     Blob, Change, ChangeStack, CommitStaged, Definition, DeletionPolicy, Difference, Drift,
-    Existing, Import, OnFailure, Placement, Policy, Reference, ReplacementPolicy, Restricted,
-    SetResource, StackAction, StackOptions, StagePart, TypeTraits,
+    Existing, Import, OnFailure, Placement, Policy, ReplacementPolicy, Restricted, SetResource,
+    StackAction, StackOptions, StagePart, TypeTraits,
 };
 pub use engine::{AssignItem, AssignWork, RegisterEngine};
 pub use hook::{Hook, Hooks};
 pub use report::{
-    ActionResult, Done, ErrorClass, Failure, Input, Left, Looked, ObserveItem, ReportItem, Seen,
-    Value, Waits,
+    ActionResult, Done, ErrorClass, Failure, Left, Looked, ObserveItem, ReportItem, Seen, Value,
+    Waits,
 };
 pub use scope::{IdScope, ReportedScope};
 

@@ -1,7 +1,6 @@
 //! Content addresses and fingerprints: BLAKE3 with a domain for each kind of content, so that a
 //! digest of one kind never equals one of another. Knows nothing of the state.
 
-use crate::command::{Input, Reference};
 use crate::id::Text;
 use std::fmt;
 
@@ -112,6 +111,26 @@ pub fn fingerprint_with(
         fields.add(&digest.unwrap_or_else(missing_value).0);
     }
     fields.end()
+}
+
+/// A value that a definition refers to.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Reference {
+    /// Name of a resource in the same stack.
+    pub resource: Text,
+    /// A whole attribute of it; `None` is its reference id (`get_resource`).
+    pub attribute: Option<Text>,
+}
+
+/// A value that an action used.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Input {
+    /// The resource's name, as the definition refers to it.
+    pub resource: Text,
+    /// The attribute; `None` is the reference id.
+    pub attribute: Option<Text>,
+    /// Digest of the value used ([`crate::digest::missing_value`] if there was none).
+    pub digest: Digest,
 }
 
 #[cfg(test)]

@@ -23,6 +23,7 @@
 //!     and only here.
 
 pub mod access;
+mod action;
 mod apply;
 pub mod command;
 mod context;

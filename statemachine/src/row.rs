@@ -7,8 +7,10 @@
 mod asked;
 mod cluster;
 mod engine;
+pub(crate) mod outcome;
 mod stack;
 
+pub use crate::action::Action;
 pub use asked::AskedRow;
 pub use cluster::ClusterRow;
 pub(crate) use engine::is_hosted;
@@ -25,9 +27,8 @@ use crate::digest::Digest;
 use crate::id::{
     EngineRef, InstanceId, RequestId, ResourceId, Revision, StackId, Subject, Text, Token,
 };
-use crate::outcome::Outcome;
+use crate::row::outcome::Outcome;
 use bytes::Bytes;
-use std::fmt;
 
 /// One row written (`Some`) or removed (`None`).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -251,30 +252,6 @@ pub enum Role {
         /// It goes before its successor is made.
         before_successor: bool,
     },
-}
-
-/// What is done to an instance.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Action {
-    /// Make it.
-    Create,
-    /// Make it right.
-    Update,
-    /// Unmake it.
-    Delete,
-    /// See what is there.
-    Look,
-}
-
-impl fmt::Display for Action {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Action::Create => "create",
-            Action::Update => "update",
-            Action::Delete => "delete",
-            Action::Look => "look",
-        })
-    }
 }
 
 /// The right and duty of one engine to do one thing.

@@ -15,7 +15,7 @@ pub enum WaitReason {
     #[error("{action} runs on engine {engine}")]
     InFlight {
         /// The action.
-        action: crate::row::Action,
+        action: crate::action::Action,
         /// Where.
         engine: EngineRef,
     },
@@ -95,7 +95,7 @@ pub enum WaitReason {
     )]
     ToldOnLostHost {
         /// What was lost.
-        action: crate::row::Action,
+        action: crate::action::Action,
         /// Where.
         host: Text,
     },

@@ -1,53 +1,14 @@
-//! The arguments of the whole binary, and the way from them to an exit code.
+//! Arguments that several commands share.
 //!
-//! Knows the names of the commands and what all of them share; each command's own file knows the rest.
+//! This module must not depend on any command.
 
-use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Parser, ValueEnum};
+use clap::{Args, ValueEnum};
 
-use crate::call::Call;
-use crate::command::Command;
 use crate::duration::{self, FAR};
-use crate::exit::{self, Failure, Outcome};
-use crate::{habits, log, settings};
-
-/// Longest one call to a member may take, unless `--timeout` says otherwise.
-const CALL_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Anneal makes the world match a template, and keeps it matching.
-///
-/// With no cluster named, commands use the embedded one-member cluster in ./.anneal, which `anneal up` makes;
-/// where there is none, they ask the member at 127.0.0.1:7400.
-#[derive(Debug, Parser)]
-#[command(
-    name = "anneal",
-    version,
-    propagate_version = false,
-    subcommand_required = true,
-    arg_required_else_help = true,
-    disable_help_subcommand = true,
-    max_term_width = 100,
-    after_help = EXIT_CODES
-)]
-pub(crate) struct Cli {
-    #[command(flatten)]
-    pub(crate) common: Common,
-
-    /// Longest time for one call, such as 10s. Put after `up`, `stack create` or `stack update`, --timeout is the
-    /// stack's own limit instead
-    #[arg(long = "timeout", value_name = "DURATION", value_parser = duration::parse)]
-    pub(crate) call_timeout: Option<Duration>,
-
-    #[command(subcommand)]
-    pub(crate) command: Command,
-}
-
-const EXIT_CODES: &str = "Exit codes: 0 done; 1 refused, not found, invalid template, unavailable; 2 wrong flags; \
-3 the stack ended failed; 4 gave up waiting; 5 another revision overtook this one; 6 something differed, where \
---detailed-exitcode asked for that; 7 the cluster goes on without this member.";
+use crate::limits::TemplateLimits;
 
 /// What every command takes, before or after its name.
 #[derive(Debug, Clone, Args)]
@@ -245,54 +206,6 @@ impl Wait {
     }
 }
 
-/// Runs the command that `arguments` name; its exit code.
-pub(crate) fn run(arguments: impl IntoIterator<Item = OsString>) -> u8 {
-    let arguments = habits::as_meant(arguments.into_iter().collect());
-    let arguments = match settings::completed(arguments) {
-        Ok(arguments) => arguments,
-        Err(problems) => {
-            let failure = Failure::Usage(problems.to_string());
-            crate::output::complain(&failure);
-            return failure.code();
-        }
-    };
-    let cli = match Cli::try_parse_from(arguments) {
-        Ok(cli) => cli,
-        Err(error) => {
-            let error = habits::with_tip(error);
-            // A closed pipe under `anneal --help | head -1` is no failure.
-            let _ = error.print();
-            return if error.use_stderr() { exit::USAGE } else { 0 };
-        }
-    };
-    match execute(cli) {
-        Ok(()) => 0,
-        Err(failure) => {
-            if !failure.is_silent() {
-                crate::output::complain(&failure);
-            }
-            failure.code()
-        }
-    }
-}
-
-fn execute(cli: Cli) -> Outcome {
-    if !matches!(cli.command, Command::Serve(_)) {
-        log::start_if_asked();
-    }
-    let limit = cli.command.call_timeout().or(cli.call_timeout);
-    let templates = cli.command.template_limits().unwrap_or_default();
-    let call = Call::new(cli.common, limit.unwrap_or(CALL_TIMEOUT), templates);
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| Failure::refused(format!("cannot start the runtime: {error}")))?;
-    let outcome = runtime.block_on(cli.command.run(&call));
-    // Threads that still read from a terminal or a dead peer must not hold up the end of the process.
-    runtime.shutdown_background();
-    outcome
-}
-
 /// HOST:PORT of a member.
 pub(crate) fn parse_endpoint(text: &str) -> Result<String, String> {
     let text = text.trim();
@@ -308,63 +221,32 @@ pub(crate) fn parse_endpoint(text: &str) -> Result<String, String> {
     }
 }
 
+/// What goes with a template.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct Inputs {
+    /// An environment; of several, the later wins
+    #[arg(short, long = "environment", value_name = "FILE")]
+    pub(crate) environments: Vec<PathBuf>,
+
+    /// A parameter's value, winning over environments
+    #[arg(short, long = "parameter", value_name = "KEY=VALUE", value_parser = parameter)]
+    pub(crate) parameters: Vec<(String, String)>,
+
+    #[command(flatten)]
+    pub(crate) limits: TemplateLimits,
+}
+
+/// KEY=VALUE.
+pub(crate) fn parameter(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((name, value)) if !name.is_empty() => Ok((name.to_string(), value.to_string())),
+        _ => Err("expected KEY=VALUE".into()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::CommandFactory;
-
-    #[test]
-    fn the_tree_of_commands_is_consistent() {
-        Cli::command().debug_assert();
-    }
-
-    #[test]
-    fn both_places_of_timeout_keep_their_meaning() {
-        let cli = Cli::try_parse_from([
-            "anneal",
-            "--timeout",
-            "5s",
-            "up",
-            "-f",
-            "web.yaml",
-            "--timeout",
-            "1h",
-        ])
-        .expect("both are legal");
-        assert_eq!(cli.call_timeout, Some(Duration::from_secs(5)));
-        assert_eq!(cli.command.call_timeout(), None);
-        let Command::Up(up) = &cli.command else {
-            panic!("expected up")
-        };
-        assert_eq!(up.options.timeout, Some(Duration::from_secs(3_600)));
-
-        let cli = Cli::try_parse_from(["anneal", "stack", "show", "web", "--timeout", "3s"])
-            .expect("legal");
-        assert_eq!(cli.command.call_timeout(), Some(Duration::from_secs(3)));
-    }
-
-    #[test]
-    fn wait_takes_its_duration_only_after_an_equals_sign() {
-        let patience = |arguments: &[&str]| {
-            let cli = Cli::try_parse_from(arguments).expect("legal");
-            let Command::Down(down) = cli.command else {
-                panic!("expected down")
-            };
-            (down.wait.patience(), down.name)
-        };
-        assert_eq!(
-            patience(&["anneal", "down", "--wait", "web"]),
-            (Patience::Endless, Some("web".into()))
-        );
-        assert_eq!(
-            patience(&["anneal", "down", "--wait=30s", "web"]),
-            (
-                Patience::Limited(Duration::from_secs(30)),
-                Some("web".into())
-            )
-        );
-        assert_eq!(patience(&["anneal", "down"]), (Patience::Endless, None));
-    }
 
     #[test]
     fn endpoints_are_host_and_port() {
@@ -382,5 +264,13 @@ mod tests {
         ] {
             assert!(parse_endpoint(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn a_parameter_is_split_at_its_first_equals_sign() {
+        assert_eq!(parameter("a=b=c"), Ok(("a".into(), "b=c".into())));
+        assert_eq!(parameter("a="), Ok(("a".into(), String::new())));
+        assert!(parameter("=b").is_err());
+        assert!(parameter("a").is_err());
     }
 }

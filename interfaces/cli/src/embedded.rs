@@ -12,12 +12,11 @@ use anneal_node::replica::{Replica, ReplicaConfig};
 use anneal_node::storage::directory::DirectoryError;
 
 use crate::cli::Patience;
-use crate::command::serve;
 use crate::duration::FAR;
 use crate::exit::{Failure, GAVE_UP, Outcome, REFUSED};
 use crate::interrupt::Interrupts;
 use crate::limits::TemplateLimits;
-use crate::{encryption_key, memory, output, providers};
+use crate::{encryption_key, member_error, memory, output, providers};
 
 /// Where it lives, in the directory in which the command is run.
 const DIRECTORY: &str = ".anneal";
@@ -244,6 +243,6 @@ fn failure(error: MemberError) -> Failure {
                 format!("wait until it ends, or ask it while it runs: --endpoints {address}"),
             )
         }
-        _ => serve::failure(error),
+        _ => member_error::failure(error),
     }
 }

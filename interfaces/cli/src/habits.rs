@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use clap::error::{ContextKind, ContextValue, Error};
 use clap::{Command, CommandFactory};
 
-use crate::cli::Cli;
+use crate::command::Cli;
 
 /// What is called otherwise here, and how.
 const TIPS: &[(&[&str], &str)] = &[

@@ -17,12 +17,13 @@ mod habits;
 mod interrupt;
 mod limits;
 mod log;
+mod member_error;
 mod memory;
 mod open_files;
 mod output;
 mod providers;
 mod refusal;
-mod settings;
+mod run;
 mod size;
 mod submission;
 #[cfg(feature = "openstack")]
@@ -44,7 +45,7 @@ fn main() -> ExitCode {
     }
     open_files::raise();
     encryption_key::take();
-    let code = cli::run(std::env::args_os());
+    let code = run::run(std::env::args_os());
     // What is not written by now never will be; whoever read it may be gone.
     let _ = std::io::stdout().flush();
     // Threads of a member may still run: the storage library's destructors must not run under them.

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 
 use self::files::Files;
-use crate::command::change::Inputs;
+use crate::cli::Inputs;
 use crate::exit::{Failure, Outcome, REFUSED};
 use crate::output;
 use crate::output::problems;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anneal_proto::v1;
 use axum::{
-    body::{Body, to_bytes},
+    body::to_bytes,
     extract::{FromRequest, FromRequestParts as _, Path, Request},
     http::{HeaderMap, StatusCode, header, request::Parts},
     response::{IntoResponse as _, Response},
@@ -21,6 +21,8 @@ use crate::{
     member::Member,
     uid::Uids,
 };
+
+pub(crate) use crate::response::answer;
 
 /// The largest body that is taken: as much as the templates of a member may have by default, with room for its files.
 const BODY_LIMIT: usize = 64 << 20;
@@ -278,12 +280,6 @@ pub(crate) fn truth(text: &str) -> Option<bool> {
         "false" | "0" | "no" | "off" | "f" | "n" => Some(false),
         _ => None,
     }
-}
-
-/// An answer with JSON. Without its content type clients take it for empty.
-pub(crate) fn answer(status: StatusCode, body: &Value) -> Response {
-    let content = [(header::CONTENT_TYPE, "application/json")];
-    (status, content, Body::from(body.to_string())).into_response()
 }
 
 /// 200 with one thing, or one list, under its name.

@@ -11,7 +11,7 @@ use prost::Message as _;
 use serde_json::json;
 use tonic::{Code, Status};
 
-use crate::call::answer;
+use crate::response::answer;
 
 /// A call that was not done.
 #[derive(Debug, PartialEq, Eq)]

@@ -21,6 +21,7 @@ mod language;
 mod member;
 mod nested;
 mod resource;
+mod response;
 mod signal;
 mod software;
 mod stack;

@@ -4,7 +4,7 @@ use std::io;
 
 use anneal_proto::stored::v1 as proto;
 use anneal_store::codec::read_whole;
-use anneal_template as template;
+use anneal_definition as template;
 
 /// Reads stored parameter values.
 pub fn read_parameters(bytes: &[u8]) -> io::Result<template::ParameterValues> {

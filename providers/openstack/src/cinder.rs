@@ -9,8 +9,8 @@ mod volume_type;
 use anneal_provider::Failure;
 
 use crate::cloud::Service;
+use crate::cloud::listing::Collection;
 use crate::joined::Joined;
-use crate::listing::Collection;
 use crate::object::{Call, ResourceType};
 
 /// Volumes, whole in a listing.

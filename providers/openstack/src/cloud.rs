@@ -2,7 +2,18 @@
 //!
 //! Knows no resource types. A configuration has the keys of a `clouds.yaml` entry, or names one.
 
-use std::collections::BTreeMap;
+pub(crate) mod absence;
+pub(crate) mod catalog;
+pub(crate) mod exchange;
+pub(crate) mod filter;
+pub(crate) mod find;
+pub(crate) mod listing;
+pub(crate) mod login;
+pub(crate) mod session;
+pub(crate) mod turns;
+pub(crate) mod waiting;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use anneal_provider::Failure;
@@ -11,14 +22,13 @@ use openstack_sdk::types::ServiceType;
 use serde_json::Value;
 use tokio::sync::OnceCell;
 
-use crate::exchange::Pace;
-use crate::find::Found;
-use crate::listing::{Listings, Recalled};
-use crate::location::{self, FormerEndpoints};
-use crate::login::Logins;
-use crate::session::{Credentials, Session};
+use crate::cloud::exchange::Pace;
+use crate::cloud::find::Found;
+use crate::cloud::listing::{Listings, Recalled};
+use crate::cloud::login::Logins;
+use crate::cloud::session::{Credentials, Session};
+use crate::cloud::turns::Turns;
 use crate::trust::by_trust;
-use crate::turns::Turns;
 
 /// The services whose objects are made here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -77,7 +87,7 @@ impl Cloud {
         let session = Session::open(credentials).await?;
         let project = session.catalog.project.as_deref();
         Ok(Self {
-            place: location::description(project, session.configured_region.as_deref()),
+            place: description(project, session.configured_region.as_deref()),
             session,
             former_endpoints: FormerEndpoints::default(),
             pace: Pace::default(),
@@ -251,4 +261,30 @@ pub(crate) fn listed(names: &[String]) -> String {
     let mut names: Vec<&str> = names.iter().map(String::as_str).collect();
     names.sort_unstable();
     names.join(", ")
+}
+
+/// The value of [`Kept::place`](crate::object::Kept::place). Engines of release `4b966fbe` compare this exact string.
+pub(crate) fn description(project: Option<&str>, configured_region: Option<&str>) -> String {
+    format!(
+        "project {}, region {}",
+        project.unwrap_or("none"),
+        configured_region.unwrap_or("none")
+    )
+}
+
+/// Former endpoints of a session's services, each proven by an object that was found again.
+#[derive(Default)]
+pub(crate) struct FormerEndpoints(Mutex<BTreeSet<(Service, String)>>);
+
+impl FormerEndpoints {
+    pub(crate) fn contains_any(&self, service: Service, endpoints: &BTreeSet<String>) -> bool {
+        let known = self.0.lock().expect("no holder panics");
+        let mut endpoints = endpoints.iter();
+        endpoints.any(|endpoint| known.contains(&(service, endpoint.clone())))
+    }
+
+    pub(crate) fn add(&self, service: Service, endpoints: &BTreeSet<String>) {
+        let mut known = self.0.lock().expect("no holder panics");
+        known.extend(endpoints.iter().map(|it| (service, it.clone())));
+    }
 }

@@ -7,7 +7,6 @@
 //! otherwise is no drift.
 
 mod adopt;
-pub(crate) mod compare;
 mod import;
 mod replace;
 
@@ -19,23 +18,16 @@ use anneal_provider::{
 };
 use serde_json::Value;
 
-use crate::mark::Mark;
-use crate::object::{Call, Change, Kept, ResourceType, put};
-use crate::row::{Object, Takes, id, ids};
-use crate::status::{Stage, look};
+use crate::cloud::listing::REFERENCE;
+use crate::object::mark::Mark;
+use crate::object::row::{Object, Takes, id, ids};
+use crate::object::status::{Stage, look};
+use crate::object::{Call, Change, Kept, OWN, ResourceType, put};
 
-pub(crate) use adopt::Leftovers;
 pub(crate) use import::{link_id, names_only};
-pub(crate) use replace::Predecessor;
 
 /// Begins the names under which types note in an object what the service does not tell.
 const NOTED: &str = "anneal:";
-
-/// What a type has made beside an object, and takes away again: it is kept as [`Kept::own`].
-pub(crate) const OWN: &str = "anneal:own";
-
-/// What `get_resource` gives, where that is not the id.
-pub(crate) const REFERENCE: &str = "anneal:reference";
 
 /// Everything that a type's provider is asked, by way of its [`ResourceType`].
 pub(crate) struct Flow<'a> {

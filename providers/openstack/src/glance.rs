@@ -7,15 +7,15 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use crate::cloud::Service;
-use crate::exchange::{Ask, in_query};
-use crate::find::is_uuid;
-use crate::flow::OWN;
-use crate::flow::compare::{Compared, by_fields, mismatch, missing};
-use crate::listing::Collection;
-use crate::mark::{KEY, Mark};
+use crate::cloud::exchange::{Ask, in_query};
+use crate::cloud::find::is_uuid;
+use crate::cloud::listing::Collection;
+use crate::object::OWN;
+use crate::object::compare::{Compared, by_fields, mismatch, missing};
+use crate::object::mark::{KEY, Mark};
+use crate::object::row::{Field, Object, fields, id, named, texts};
+use crate::object::status::{Status, until};
 use crate::object::{Call, Change, Kept, ResourceType};
-use crate::row::{Field, Object, fields, id, named, texts};
-use crate::status::{Status, until};
 
 const IMAGE: Object = Object {
     type_name: "OS::Glance::WebImage",

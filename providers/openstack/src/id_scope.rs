@@ -2,7 +2,7 @@
 
 use anneal_provider::{IdScope, IdScopeRequest};
 
-use crate::find::is_uuid;
+use crate::cloud::find::is_uuid;
 use crate::location::Location;
 use crate::nova::KeyPair;
 

@@ -10,11 +10,13 @@ use anneal_provider::{
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use crate::flow::compare::{Compared, Mismatch};
-use crate::flow::{Leftovers, OWN, names_only};
-use crate::mark::known;
+use crate::flow::names_only;
+use crate::object::Leftovers;
+use crate::object::OWN;
+use crate::object::compare::{Compared, Mismatch};
+use crate::object::mark::known;
+use crate::object::row::{Object, texts};
 use crate::object::{Call, Change, Kept, ResourceType};
-use crate::row::{Object, texts};
 
 /// The field with the id of the object that the links belong to. A row maps the property that names
 /// this object to the field, so that another name for the same object is no change.
@@ -138,7 +140,7 @@ impl<J: Joins> ResourceType for Joined<J> {
         if !changed.contains(self.0.property()) {
             return Ok(None);
         }
-        let id = crate::row::id(object)?;
+        let id = crate::object::row::id(object)?;
         let wanted = self.0.wanted(call, properties).await?;
         let before = texts(before.map(|kept| &kept.own));
         put(&self.0, call, target(id), &wanted, &before).await?;

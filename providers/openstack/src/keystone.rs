@@ -8,13 +8,14 @@ use async_trait::async_trait;
 use serde_json::json;
 
 use crate::cloud::Service;
-use crate::exchange::{Ask, in_query};
-use crate::find::Named;
-use crate::flow::Leftovers;
-use crate::listing::Collection;
-use crate::mark::{self, Mark};
+use crate::cloud::exchange::{Ask, in_query};
+use crate::cloud::find::Named;
+use crate::cloud::listing::Collection;
+use crate::object::Leftovers;
+use crate::object::mark;
+use crate::object::mark::Mark;
+use crate::object::row::{Field, Object, ids};
 use crate::object::{Call, Kept, Plain, ResourceType};
-use crate::row::{Field, Object, ids};
 
 const fn row(
     type_name: &'static str,

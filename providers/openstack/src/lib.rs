@@ -3,39 +3,28 @@
 //! Start with `object.rs`: what becomes of any REST object, and how a type is a row in a table. It knows nothing about stacks, Raft or
 //! templates.
 
-mod absence;
-mod access;
-mod catalog;
+mod cidr;
 mod cinder;
 mod cloud;
-mod exchange;
-mod filter;
-mod find;
 mod flow;
 mod glance;
 mod id_scope;
 mod joined;
 mod keystone;
-mod listing;
 mod location;
-mod login;
-mod mark;
 mod neutron;
 mod nova;
 mod object;
 mod octavia;
 mod operation;
+mod ordering;
 mod ownership;
 mod part;
 mod provider;
 mod quota;
-mod row;
 mod schema;
-mod session;
-mod status;
 mod tenant;
 mod trust;
-mod turns;
 
 use object::ResourceType;
 

@@ -5,13 +5,12 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::Mutex;
 
 use anneal_provider::{Failure, Made, Prior, TypeSchema, Values};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::absence::uuids;
+use crate::cloud::absence::uuids;
 use crate::cloud::{Cloud, Clouds, Service};
 use crate::object::{Call, Kept, ResourceType};
 use crate::ownership::last_reported;
@@ -68,7 +67,7 @@ impl Location {
         }
     }
 
-    /// Migrates a [`description`], whose region is `none` if the configuration did not name one.
+    /// Migrates a [`description`](crate::cloud::description), whose region is `none` if the configuration did not name one.
     fn from_description(place: &str) -> Option<Self> {
         let (project, region) = place.strip_prefix("project ")?.split_once(", region ")?;
         let known = |value: &str| (value != "none").then(|| value.to_owned());
@@ -104,15 +103,6 @@ impl fmt::Display for Location {
             None => Ok(()),
         }
     }
-}
-
-/// The value of [`Kept::place`]. Engines of release `4b966fbe` compare this exact string.
-pub(crate) fn description(project: Option<&str>, configured_region: Option<&str>) -> String {
-    format!(
-        "project {}, region {}",
-        project.unwrap_or("none"),
-        configured_region.unwrap_or("none")
-    )
 }
 
 /// A stack's provider configuration without its user and secrets.
@@ -163,23 +153,6 @@ pub(crate) struct Mismatch {
     pub(crate) is_declared: bool,
     /// The error for every operation except a declared replacement.
     pub(crate) failure: Failure,
-}
-
-/// Former endpoints of a session's services, each proven by an object that was found again.
-#[derive(Default)]
-pub(crate) struct FormerEndpoints(Mutex<BTreeSet<(Service, String)>>);
-
-impl FormerEndpoints {
-    fn contains_any(&self, service: Service, endpoints: &BTreeSet<String>) -> bool {
-        let known = self.0.lock().expect("no holder panics");
-        let mut endpoints = endpoints.iter();
-        endpoints.any(|endpoint| known.contains(&(service, endpoint.clone())))
-    }
-
-    fn add(&self, service: Service, endpoints: &BTreeSet<String>) {
-        let mut known = self.0.lock().expect("no holder panics");
-        known.extend(endpoints.iter().map(|it| (service, it.clone())));
-    }
 }
 
 /// Checks that the object of `prior` belongs to the place of `call`'s session.

@@ -12,8 +12,7 @@ mod trunk;
 use crate::object::ResourceType;
 
 pub(crate) use port::port_body;
-pub(crate) use security_group::network_of;
-pub(crate) use table::{After, comes_after, one_of};
+pub(crate) use table::one_of;
 
 /// All types of Neutron.
 pub(crate) fn kinds() -> Vec<Box<dyn ResourceType>> {

@@ -19,7 +19,7 @@ mod termination;
 mod user_data;
 
 use crate::cloud::Service;
-use crate::listing::Collection;
+use crate::cloud::listing::Collection;
 use crate::object::ResourceType;
 
 pub(crate) use key_pair::KeyPair;

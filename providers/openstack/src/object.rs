@@ -1,5 +1,11 @@
 //! What a resource type is to this provider: a row in a table (`row.rs`), and methods for what a row can't say. `flow.rs` calls them.
 
+pub(crate) mod access;
+pub(crate) mod compare;
+pub(crate) mod mark;
+pub(crate) mod row;
+pub(crate) mod status;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -12,12 +18,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::cloud::Cloud;
-use crate::exchange::Ask;
-use crate::flow::compare::{Compared, by_fields};
-use crate::flow::{Leftovers, OWN, Predecessor};
-use crate::listing::with_text_id;
-use crate::mark::Mark;
-use crate::row::{Object, Wanted, attributes, fields, id, named, named_and_marked, reset, seen};
+use crate::cloud::exchange::Ask;
+use crate::cloud::listing::with_text_id;
+use crate::object::compare::{Compared, by_fields};
+use crate::object::mark::Mark;
+use crate::object::row::{
+    Object, Wanted, attributes, fields, id, named, named_and_marked, reset, seen,
+};
+use crate::object::status::look;
 
 /// One call of the provider, with what all its steps need.
 pub(crate) struct Call<'a> {
@@ -171,7 +179,7 @@ pub(crate) trait ResourceType: Send + Sync {
         call: &Call<'_>,
         properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
-        crate::mark::find(self, call, properties).await
+        crate::object::mark::find(self, call, properties).await
     }
 
     /// What a property looks like in the object; none if it does not show there.
@@ -259,7 +267,7 @@ pub(crate) trait ResourceType: Send + Sync {
 
     /// Writes the ownership tag to an imported object.
     async fn write_mark(&self, call: &Call<'_>, object: &Value) -> Result<(), Failure> {
-        crate::mark::put_on(call, self.object(), object).await
+        crate::object::mark::put_on(call, self.object(), object).await
     }
 
     /// Whether the type writes the ownership tag to a place that its row does not name.
@@ -337,4 +345,39 @@ pub(crate) async fn put<T: ResourceType + ?Sized>(
             .await?;
     }
     Ok(())
+}
+
+/// What a type has made beside an object, and takes away again: it is kept as [`Kept::own`].
+pub(crate) const OWN: &str = "anneal:own";
+
+/// How a type's objects are found after their cluster is lost.
+pub(crate) enum Leftovers {
+    /// The properties identify the object. Holds its id, if it exists.
+    Identified(Option<String>),
+    /// The object is among these, if it exists.
+    Among(Vec<Value>),
+}
+
+/// An object that is being replaced.
+pub(crate) struct Predecessor<'a> {
+    pub(crate) id: &'a str,
+    pub(crate) kept: &'a Kept,
+    /// The properties of its last create or update. Empty if they are unknown.
+    pub(crate) properties: &'a Values,
+    pub(crate) attributes: Option<&'a Values>,
+}
+
+impl Predecessor<'_> {
+    /// Reads the object. `None` if it is gone, or if another stack has imported it since.
+    pub(crate) async fn read(
+        &self,
+        call: &Call<'_>,
+        kind: &dyn ResourceType,
+    ) -> Result<Option<Value>, Failure> {
+        let is_own = |object: &Value| {
+            let owner = kind.object().mark.instance_on(object);
+            owner.is_none_or(|owner| owner == call.ctx.instance_id)
+        };
+        Ok(look(call, kind, self.id).await?.filter(is_own))
+    }
 }

@@ -2,14 +2,14 @@
 
 use anneal_provider::{Diagnostic, PropertyPath, TypeSchema, Values};
 
-use crate::find::Named;
-use crate::listing::Collection;
-use crate::mark::Mark;
+use crate::cloud::find::Named;
+use crate::cloud::listing::Collection;
 use crate::neutron::one_of;
 use crate::object::ResourceType;
+use crate::object::mark::Mark;
+use crate::object::row::{Field, Object};
+use crate::object::status::Status;
 use crate::part::Part;
-use crate::row::{Field, Object};
-use crate::status::Status;
 
 const STATUS: Status = Status {
     field: "provisioning_status",

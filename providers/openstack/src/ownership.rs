@@ -7,10 +7,11 @@ use anneal_provider::{Failure, Prior};
 use serde_json::Value;
 
 use crate::cloud::Service;
-use crate::find::is_uuid;
-use crate::mark::{self, KEY};
+use crate::cloud::find::is_uuid;
+use crate::object::mark;
+use crate::object::mark::KEY;
+use crate::object::row::Object;
 use crate::object::{Call, ResourceType};
-use crate::row::Object;
 
 /// Immutable fields that tell apart successive objects with the same id, by resource type.
 const DISTINGUISHING_FIELDS: [(&str, &str); 2] = [

@@ -4,14 +4,15 @@ use anneal_provider::{Failure, TypeSchema, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use crate::exchange::Ask;
-use crate::find::Named;
-use crate::flow::Leftovers;
-use crate::listing::part_of;
-use crate::mark::{self, Mark};
-use crate::neutron::{After, comes_after};
+use crate::cloud::exchange::Ask;
+use crate::cloud::find::Named;
+use crate::cloud::listing::part_of;
+use crate::object::Leftovers;
+use crate::object::mark;
+use crate::object::mark::Mark;
+use crate::object::row::{Object, ids, named_and_marked};
 use crate::object::{Call, ResourceType};
-use crate::row::{Object, ids, named_and_marked};
+use crate::ordering::{After, comes_after};
 
 /// One row.
 pub(crate) struct Part {

@@ -15,7 +15,7 @@ use serde_json::Value;
 use std::time::Duration;
 
 use crate::cloud::Clouds;
-use crate::find;
+use crate::cloud::find;
 use crate::location::DeclaredChange;
 use crate::object::{Kept, ResourceType};
 use crate::operation::Operation;

@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::OnceCell;
 
+use crate::cloud::login::Rejection;
 use crate::cloud::{self, Service, told_whole};
-use crate::login::Rejection;
 use crate::trust::by_password;
 
 /// What Keystone has said is believed for so long: a token that it revokes is good for no longer here.

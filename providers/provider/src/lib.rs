@@ -12,6 +12,7 @@ mod files;
 mod guard;
 mod handover;
 mod heat;
+mod hidden_modes;
 mod host_lock;
 mod host_record;
 #[cfg(test)]
@@ -41,7 +42,7 @@ mod wait;
 pub use anneal_seal::{Seals, WriteKey};
 pub use call::{Attention, BootTime, CallContext, HOST_DIR_VARIABLE, Progress, default_host_dir};
 pub use command::CommandProvider;
-pub use companion::{Companion, companion_main, without_credentials};
+pub use companion::{Companion, without_credentials};
 pub use compare::Recorded;
 pub use failure::{Failure, FailureClass, MESSAGE_MAX_BYTES, Verdict};
 pub use files::{DirectoryProvider, FileProvider};
@@ -51,6 +52,7 @@ pub use heat::{
     RandomStringProvider, ScalingPolicyProvider, TestResourceProvider, ValueProvider,
     WaitConditionProvider, WaitHandleProvider,
 };
+pub use hidden_modes::companion_main;
 pub use host_lock::HostLock;
 pub use hosts::{HOSTS, Hosts, Lenders, Lent, Wanted, hosted_id, is_hosted, own_id, shown_id};
 pub use http::{HttpProvider, choose_tls, client_for};

@@ -4,15 +4,8 @@
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use crate::keeper::start_main;
+use crate::keeper::{KEEP_WORD, LAUNCH_WORD, START_WORD, start_main};
 use crate::keeper::{keep_main, launch_main};
-
-/// The hidden first argument that makes this program start a keeper and end.
-pub(crate) const LAUNCH_WORD: &str = "launch-provider-keeper";
-/// The hidden first argument that makes this program the keeper of a provider.
-pub(crate) const KEEP_WORD: &str = "keep-provider";
-/// The hidden first argument that makes this program a provider, which ends with its keeper.
-pub(crate) const START_WORD: &str = "start-provider";
 
 /// Does the work of a hidden mode, if the program was started in one. A program that embeds an engine calls it first thing in
 /// `main`, before it starts threads, and exits with the code if there is one.

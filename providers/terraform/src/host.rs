@@ -11,14 +11,14 @@ use std::time::{Duration, Instant};
 use anneal_provider::{Companion, Seals, without_credentials};
 use bytes::Bytes;
 use prost::Message as _;
-use sha2::{Digest as _, Sha256};
 use tokio::process::Command;
 use tonic::Request;
 use tonic::transport::Channel;
 
 use crate::client::{Client, Version};
-use crate::companion::LAUNCH_WORD;
 use crate::connection::call;
+use crate::digest::digest;
+use crate::keeper::LAUNCH_WORD;
 use crate::keeper::message::{Order, StartRequest, StartResponse};
 use crate::keeper::{END, Lifetime, Place, START, StartError, StartProblem, reached};
 
@@ -240,18 +240,4 @@ fn surroundings() -> String {
         .collect();
     let parts = ours.iter().flat_map(|(name, value)| [name, value]);
     digest(parts.map(|part| part.as_bytes()))
-}
-
-/// A name for these parts, as long as a file's may well be.
-pub(crate) fn digest<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> String {
-    let mut hash = Sha256::new();
-    for part in parts {
-        hash.update((part.len() as u64).to_be_bytes());
-        hash.update(part);
-    }
-    let hash = hash.finalize();
-    hash[..16]
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
 }

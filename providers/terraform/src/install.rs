@@ -20,6 +20,7 @@ mod reach;
 mod registry;
 mod server;
 mod settings;
+#[cfg(feature = "openpgp")]
 mod signature;
 mod staged;
 mod syntax;

@@ -22,3 +22,12 @@ pub use plugin::Lifetime;
 pub(crate) use process::start_main;
 pub(crate) use serve::{AWAIT, END, OUTCOME, START, TAKEN};
 pub use start_error::{StartError, StartProblem};
+
+/// The hidden first argument that makes this program start a keeper and end.
+pub(crate) const LAUNCH_WORD: &str = "launch-provider-keeper";
+
+/// The hidden first argument that makes this program the keeper of a provider.
+pub(crate) const KEEP_WORD: &str = "keep-provider";
+
+/// The hidden first argument that makes this program a provider, which ends with its keeper.
+pub(crate) const START_WORD: &str = "start-provider";

@@ -2,17 +2,18 @@
 //!
 //! A provider is a program that speaks gRPC ([`wire`]). It knows nothing about stacks, Raft or templates.
 
+mod call_error;
 mod client;
 mod companion;
 mod connection;
 mod data_source;
+mod digest;
 mod host;
 pub mod install;
 mod keeper;
 mod kept;
 mod known;
 pub mod language;
-mod offline;
 pub mod plan;
 mod program;
 mod provider;
@@ -27,7 +28,8 @@ pub mod value;
 #[allow(missing_docs)]
 pub mod wire;
 
-pub use client::{CallError, Client, Outcome, Prepared, Schemas, Version};
+pub use call_error::CallError;
+pub use client::{Client, Outcome, Prepared, Schemas, Version};
 pub use companion::companion_main;
 pub use host::{Executable, Host, Patience};
 pub use keeper::{Lifetime, StartError, StartProblem};

@@ -1,5 +1,7 @@
 //! Terraform's providers as the engine knows providers: whichever is meant, the configuration of a call names it.
 
+mod offline;
+
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,8 +19,8 @@ use crate::install::{Address, Chosen, Constraint, Places, choose, here, program_
 use crate::keeper;
 use crate::kept::Kept;
 use crate::known::Known;
-use crate::offline::{Types, upgraded};
 use crate::program::own_name;
+use crate::provider::offline::{Types, upgraded};
 use crate::realm::Realm;
 use crate::resource::Resource;
 use crate::schema::Schema;

@@ -13,12 +13,12 @@ use bytes::Bytes;
 use prost::Message as _;
 use serde_json::Value as Json;
 
-use crate::client::CallError;
+use crate::call_error::CallError;
 use crate::kept::{Kept, ReplaceGuard};
 use crate::plan::{differences, normalised, plan_faults, proposed, replacing, storable};
 use crate::realm::Realm;
 use crate::said::{complained, complaint, lost, problems, unanswered};
-use crate::schema::{Block, Schema};
+use crate::schema::{Block, ID, Schema};
 use crate::session::{Session, Sessions};
 use crate::typed::configuration;
 use crate::value::{Malformed, Type, Value};
@@ -41,8 +41,6 @@ pub(crate) const ABLE: ClientCapabilities = ClientCapabilities {
     deferral_allowed: false,
     write_only_attributes_allowed: true,
 };
-/// The attribute that names an object, in nearly all types.
-pub(crate) const ID: &str = "id";
 
 /// A type of a configured provider, and where its calls go.
 pub(crate) struct Resource<'a> {

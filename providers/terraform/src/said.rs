@@ -2,7 +2,7 @@
 
 use anneal_provider::{Failure, FailureClass};
 
-use crate::client::CallError;
+use crate::call_error::CallError;
 use crate::plan::property_path;
 use crate::wire::{Diagnostic, Severity};
 

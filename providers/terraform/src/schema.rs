@@ -103,3 +103,6 @@ pub struct ProviderSchema {
 
 #[cfg(test)]
 mod tests;
+
+/// The attribute that names an object, in nearly all types.
+pub(crate) const ID: &str = "id";

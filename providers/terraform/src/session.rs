@@ -12,8 +12,10 @@ use anneal_provider::{
 use serde_json::Value as Json;
 use tokio::sync::OnceCell;
 
-use crate::client::{CallError, Client};
-use crate::host::{Host, digest};
+use crate::call_error::CallError;
+use crate::client::Client;
+use crate::digest::digest;
+use crate::host::Host;
 use crate::install::{Chosen, Error, Places};
 use crate::program::{NOT_CONFIGURED, Program};
 use crate::said::{complaint, problems, unanswered};

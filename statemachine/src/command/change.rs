@@ -2,7 +2,7 @@
 //! bytes, a digest and a list of references.
 
 use crate::command::Hooks;
-use crate::digest::Digest;
+use crate::digest::{Digest, Reference};
 use crate::id::{RequestId, Revision, StackId, Text};
 use bytes::Bytes;
 
@@ -13,15 +13,6 @@ pub struct Blob {
     pub digest: Digest,
     /// The content.
     pub bytes: Bytes,
-}
-
-/// A value that a definition refers to.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Reference {
-    /// Name of a resource in the same stack.
-    pub resource: Text,
-    /// A whole attribute of it; `None` is its reference id (`get_resource`).
-    pub attribute: Option<Text>,
 }
 
 /// What a resource should be.

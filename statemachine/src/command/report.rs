@@ -2,7 +2,7 @@
 //! of how they are judged.
 
 use super::ReportedScope;
-use crate::digest::Digest;
+use crate::digest::{Digest, Input};
 use crate::id::{EngineRef, InstanceId, Text, Token};
 use bytes::Bytes;
 
@@ -32,17 +32,6 @@ pub struct Value {
     pub bytes: Bytes,
     /// It is masked when shown.
     pub sensitive: bool,
-}
-
-/// A value that an action used.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Input {
-    /// The resource's name, as the definition refers to it.
-    pub resource: Text,
-    /// The attribute; `None` is the reference id.
-    pub attribute: Option<Text>,
-    /// Digest of the value used ([`crate::digest::missing_value`] if there was none).
-    pub digest: Digest,
 }
 
 /// What there is after an action that went well, or a look that found something.

@@ -6,7 +6,7 @@ use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId, Text};
 use crate::level::Feature;
 use crate::row::{InstanceRow, Role, RowKey, TombstoneRow};
-use crate::rules::unmake::may_make_way;
+use crate::state::displacement::may_make_way;
 use crate::state::instance::{Instance, Stance};
 
 impl ApplyContext<'_> {

@@ -5,8 +5,8 @@ use crate::id::ResourceId;
 use crate::outcome::WaitReason;
 use crate::rules::Standing;
 use crate::rules::make::make_standing;
+use crate::state::phase::Phase;
 use crate::state::{Slot, State};
-use crate::view::Phase;
 
 impl ApplyContext<'_> {
     /// Keeps the stack's counts per phase.

@@ -10,10 +10,11 @@ use crate::rules::Standing;
 use crate::rules::look::look_standing;
 use crate::rules::make::make_standing;
 use crate::rules::placement::{instance_host, required_host};
-use crate::rules::unmake::{delete_standing, may_make_way};
+use crate::rules::unmake::delete_standing;
 use crate::state::Slot;
+use crate::state::displacement::may_make_way;
 use crate::state::resource::Job;
-use crate::view::Work;
+use crate::state::work::Work;
 
 impl ApplyContext<'_> {
     /// Lists what can be done for the resource and its instances.

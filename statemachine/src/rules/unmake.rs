@@ -4,13 +4,13 @@ use crate::command::DeletionPolicy;
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId};
-use crate::level::Feature;
 use crate::outcome::WaitReason;
 use crate::row::{Action, Role};
 use crate::rules::Standing;
 use crate::rules::failure::standing_after;
 use crate::rules::hook::hook_standing;
 use crate::state::State;
+use crate::state::displacement::needs_name_of;
 
 /// Where the deletion of an instance stands. `covered` says of an instance that it is deleted earlier
 /// in the same chunk.
@@ -87,25 +87,6 @@ pub(crate) fn makes_way(state: &State, id: InstanceId) -> bool {
             Some(_) => instance.row.may_make_way() && !instance.row.may_be_wanted_back(),
             None => needs_name_of(state, id).is_some(),
         }
-}
-
-/// Whether an instance may be one that goes first, whatever is declared now.
-pub(crate) fn may_make_way(state: &State, id: InstanceId) -> bool {
-    let instance = state.instance(id);
-    instance.yields || instance.row.may_make_way() || needs_name_of(state, id).is_some()
-}
-
-/// The first resource of the same stack that can't be made because this instance holds its name. Others would not keep what requires
-/// the instance from letting go of it.
-pub(crate) fn needs_name_of(state: &State, holder: InstanceId) -> Option<ResourceId> {
-    if !state.has(Feature::NeededNamesAreFreed) {
-        return None;
-    }
-    let all = (holder, ResourceId(0))..=(holder, ResourceId(u64::MAX));
-    let stack_of = |id: ResourceId| state.resource(id).row.stack;
-    let own = stack_of(state.instance(holder).row.resource);
-    let mut blocked = state.blocked.range(all).map(|(_, id)| *id);
-    blocked.find(|id| stack_of(*id) == own)
 }
 
 /// One that requires an instance that makes way: is it busy, in doubt, or about to go? What yields is waited for also if its

@@ -23,8 +23,8 @@
 
 use crate::context::ApplyContext;
 use crate::id::ResourceId;
+use crate::state::phase::Phase;
 use crate::state::resource::Span;
-use crate::view::Phase;
 
 /// Nobody is left out.
 pub(super) const ALL: ResourceId = ResourceId(u64::MAX);

@@ -7,8 +7,9 @@ use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::row::Action;
 use crate::rules::settle::desired_fingerprint;
-use crate::rules::unmake::{makes_way, may_make_way};
+use crate::rules::unmake::makes_way;
 use crate::state::State;
+use crate::state::displacement::may_make_way;
 use std::collections::BTreeSet;
 
 /// The resource for whose instance this one has to go first, if there is one.

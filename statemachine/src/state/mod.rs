@@ -4,15 +4,18 @@
 pub(crate) mod audit;
 pub(crate) mod blobs;
 mod declared;
+pub(crate) mod displacement;
 pub(crate) mod engine;
 pub(crate) mod instance;
 pub(crate) mod names;
+pub(crate) mod phase;
 pub(crate) mod queue;
 pub(crate) mod resource;
 mod signals;
 pub(crate) mod stack;
 mod table;
 mod tally;
+pub(crate) mod work;
 
 use crate::access;
 use crate::digest::Digest;

@@ -4,7 +4,7 @@ use crate::command::{ErrorClass, Policy, TypeTraits};
 use crate::digest::Digest;
 use crate::id::{InstanceId, ResourceId, Text};
 use crate::row::{DesiredRow, Predecessor, ResourceRow, TroubleRow};
-use crate::view::Phase;
+use crate::state::phase::Phase;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Resource {

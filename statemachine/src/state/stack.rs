@@ -3,9 +3,10 @@
 use crate::id::{InstanceId, ResourceId, Revision, Subject, Text};
 use crate::outcome::StackStops;
 use crate::row::{DesiredRow, Pending, RevisionRow, StackRow, Stop};
+use crate::state::phase::Counts;
 use crate::state::resource::Job;
+use crate::state::work::Work;
 use crate::state::{Slot, Tally};
-use crate::view::{Counts, Work};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Debug)]

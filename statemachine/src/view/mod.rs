@@ -14,12 +14,14 @@ mod stack;
 mod status;
 mod under_way;
 
+pub use crate::state::phase::{Counts, Phase};
+pub use crate::state::work::Work;
 pub use chunk::Chunk;
 pub use engine::{AssignmentView, Dependencies, EngineView};
 pub use explain::{InstanceView, ResourceView};
 pub use glance::Glance;
-pub use ready::{Work, WorkView};
+pub use ready::WorkView;
 pub use stack::{RevisionView, StackView};
-pub use status::{Counts, Phase, Status};
+pub use status::Status;
 pub use under_way::UnderWay;
 pub(crate) use under_way::begun;

@@ -10,19 +10,9 @@ use crate::rules::make::make_standing;
 use crate::rules::placement::{instance_host, required_host};
 use crate::rules::unmake::delete_standing;
 use crate::state::Stack;
+use crate::state::work::Work;
 use crate::view::Chunk;
 use std::ops::{Bound, RangeBounds};
-
-/// A piece of work. Looks sort before deletes before makes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Work {
-    /// Look at an instance.
-    Look(InstanceId),
-    /// Delete an instance.
-    Delete(InstanceId),
-    /// Create or update a resource.
-    Make(ResourceId),
-}
 
 /// What the dispatcher needs to know about a piece of work.
 #[derive(Clone, Debug, PartialEq, Eq)]

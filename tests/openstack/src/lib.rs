@@ -14,21 +14,14 @@
 //! # }
 //! ```
 
-mod balancer;
 mod call;
-mod compute;
 mod connection;
 mod fault;
-mod identity;
-mod image;
 mod journal;
-mod network;
 mod quota;
-mod seed;
 mod serve;
 mod table;
 mod time;
-mod volume;
 mod world;
 
 use std::{
@@ -47,7 +40,7 @@ pub use journal::Entry;
 
 use connection::Door;
 use serve::{Shared, Stage, lock, serve};
-use world::World;
+use world::{World, seed};
 
 /// How a stand-in is started.
 #[derive(Clone, Copy, Debug)]
@@ -164,6 +157,11 @@ impl StandIn {
     pub fn fail_servers(&self, name: &str) {
         let name = regex::Regex::new(name).expect("a regular expression");
         lock(&self.stage).world.failing.push(name);
+    }
+
+    /// From now on, deleted servers are kept for a while with all that they have, as with `reclaim_instance_interval`.
+    pub fn keep_deleted_servers(&self) {
+        lock(&self.stage).world.compute.keeps_deleted = true;
     }
 
     /// Every token that was handed out is refused from now on.

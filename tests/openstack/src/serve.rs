@@ -17,13 +17,11 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::{
-    Entry, Fault, balancer,
+    Entry, Fault,
     call::{Answer, Call, Outcome, decoded, pairs},
-    compute,
     connection::{Cut, Door},
     fault::spoil,
-    identity, image, network, volume,
-    world::World,
+    world::{World, balancer, compute, identity, image, network, volume},
 };
 
 /// What all calls share.

@@ -1,5 +1,13 @@
 //! All that the stand-in knows, and what is due to happen by itself.
 
+pub(crate) mod balancer;
+pub(crate) mod compute;
+pub(crate) mod identity;
+pub(crate) mod image;
+pub(crate) mod network;
+pub(crate) mod seed;
+pub(crate) mod volume;
+
 use std::{
     collections::BTreeMap,
     fmt,
@@ -9,13 +17,8 @@ use std::{
 use regex::Regex;
 use serde_json::{Value, json};
 
-use crate::{
-    balancer::Balancers,
-    compute::{self, Compute},
-    identity::Identity,
-    image::Images,
-    network::Network,
-    seed,
+use self::{
+    balancer::Balancers, compute::Compute, identity::Identity, image::Images, network::Network,
     volume::Volumes,
 };
 

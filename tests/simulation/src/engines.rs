@@ -2,6 +2,8 @@
 //! the world, and hand in reports. They do what an honest engine does (docs/architecture.md); chance decides
 //! everything that may go wrong. They must not know the state machine, only its rows.
 
+pub mod calls;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
@@ -11,10 +13,10 @@ use anneal_statemachine::id::{EngineRef, InstanceId, ResourceId, Text, Token};
 use anneal_statemachine::row::{Action, InstanceRow, Role, RowKey, RowValue};
 
 use super::blueprint::evaluate;
-use super::calls::{failure, scope_of};
 use super::coverage::Coverage;
 use super::dice::Dice;
 use super::world::{Answer, Call, Content, Verb, World};
+use crate::engines::calls::{failure, scope_of};
 use crate::reference::{Reference, Rows};
 
 /// How often things go wrong, in percent; all zero when the faults are off.

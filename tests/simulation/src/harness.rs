@@ -10,9 +10,9 @@ use anneal_statemachine::level::NEWEST;
 use super::config::Config;
 use super::coverage::Coverage;
 use super::laws::Broken;
-use super::leads::Leads;
 use super::sim::Sim;
-use super::steps::{Step, plan};
+use crate::leads::Leads;
+use crate::sim::steps::{Step, plan};
 
 /// How one history ended.
 pub struct Ended {

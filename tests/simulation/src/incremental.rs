@@ -10,7 +10,7 @@ use anneal_statemachine::outcome::{Applied, WaitReason};
 use anneal_statemachine::view::{Phase as StatePhase, Status, Work};
 
 use super::laws::{Broken, broken};
-use super::leader::candidates;
+use crate::candidates::candidates;
 use crate::reference::{Obstacle, Phase, Reference, Rows, Standing};
 
 /// The state machine under test.

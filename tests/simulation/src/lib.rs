@@ -6,28 +6,19 @@
 
 #![allow(missing_docs, reason = "this crate is not a public API")]
 
-pub mod access;
 pub mod blueprint;
-pub mod calls;
+pub mod candidates;
 pub mod changes;
 pub mod config;
 pub mod coverage;
 pub mod dice;
 pub mod engines;
-pub mod finale;
 pub mod harness;
-pub mod imports;
 pub mod incremental;
 pub mod laws;
-pub mod leader;
 pub mod leads;
-pub mod operations;
 pub mod reference;
-pub mod requests;
-pub mod signals;
 pub mod sim;
-pub mod steps;
 pub mod story;
-pub mod troubles;
 pub mod users;
 pub mod world;

@@ -2,6 +2,17 @@
 //! entry goes through [`Sim::propose`], where all laws are checked. It must not decide anything that the state
 //! machine decides.
 
+pub mod access;
+pub mod finale;
+pub mod imports;
+pub mod leader;
+pub mod leads;
+pub mod operations;
+pub mod requests;
+pub mod signals;
+pub mod steps;
+pub mod troubles;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
@@ -22,10 +33,11 @@ use super::dice::Dice;
 use super::engines::{Around, Engine, Faults, stands_on};
 use super::incremental::{Machine, compare};
 use super::laws::{Broken, Memory, broken, check_declared, check_flights, check_state};
-use super::leads::{Lead, Leads};
 use super::users::{Meant, Users};
 use super::world::{Answer, Call, Verb, World};
+use crate::leads::Leads;
 use crate::reference::{Reference, Rows, write};
+use crate::sim::leads::Lead;
 
 /// One history under way.
 pub struct Sim {
@@ -517,7 +529,7 @@ impl Sim {
         });
         if let (Answer::Present(id, _), Verb::Create, true) = (&answer, call.verb, told) {
             self.letters.push(ReportItem {
-                id_scope: super::calls::scope_of(&call),
+                id_scope: crate::engines::calls::scope_of(&call),
                 instance: InstanceId(call.instance),
                 token: Token(call.token),
                 engine: EngineRef {

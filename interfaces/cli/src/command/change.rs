@@ -8,8 +8,8 @@ use std::time::Duration;
 use anneal_client::{More, v1};
 use clap::{Args, ValueEnum};
 
+use crate::cli::Inputs;
 use crate::duration;
-use crate::limits::TemplateLimits;
 
 /// Where the template and what goes with it are.
 #[derive(Debug, Clone, Args)]
@@ -26,21 +26,6 @@ pub(crate) struct Document {
 
     #[command(flatten)]
     pub(crate) inputs: Inputs,
-}
-
-/// What goes with a template.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct Inputs {
-    /// An environment; of several, the later wins
-    #[arg(short, long = "environment", value_name = "FILE")]
-    pub(crate) environments: Vec<PathBuf>,
-
-    /// A parameter's value, winning over environments
-    #[arg(short, long = "parameter", value_name = "KEY=VALUE", value_parser = parameter)]
-    pub(crate) parameters: Vec<(String, String)>,
-
-    #[command(flatten)]
-    pub(crate) limits: TemplateLimits,
 }
 
 /// What to do when a resource fails.
@@ -182,26 +167,5 @@ impl From<StackOptions> for v1::StackOptions {
             parallelism: options.parallelism,
             protect: options.protect,
         }
-    }
-}
-
-/// KEY=VALUE.
-pub(crate) fn parameter(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        Some((name, value)) if !name.is_empty() => Ok((name.to_string(), value.to_string())),
-        _ => Err("expected KEY=VALUE".into()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_parameter_is_split_at_its_first_equals_sign() {
-        assert_eq!(parameter("a=b=c"), Ok(("a".into(), "b=c".into())));
-        assert_eq!(parameter("a="), Ok(("a".into(), String::new())));
-        assert!(parameter("=b").is_err());
-        assert!(parameter("a").is_err());
     }
 }

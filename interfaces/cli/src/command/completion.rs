@@ -8,7 +8,7 @@ use clap::{Arg, Args, Command, CommandFactory, ValueEnum};
 use clap_complete::Shell;
 
 use crate::call::Call;
-use crate::cli::Cli;
+use crate::command::Cli;
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
 use crate::output::Out;

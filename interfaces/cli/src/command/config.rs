@@ -7,12 +7,13 @@ use serde::Serialize;
 
 use super::Command;
 use crate::call::Call;
-use crate::cli::{Cli, Form};
+use crate::cli::Form;
+use crate::command::Cli;
+use crate::command::settings::{Origin, Setting, Settings, example};
 use crate::encryption_key;
 use crate::exit::{Failure, Outcome};
 use crate::limits::TemplateLimits;
 use crate::output::{self, Out, columns};
-use crate::settings::{Origin, Setting, Settings, example};
 
 /// Where packages have it.
 const USUAL: &str = "/etc/anneal/anneal.toml";

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, CommandFactory};
 
-use crate::cli::Cli;
+use crate::command::Cli;
 use crate::exit::{Failure, Outcome};
 
 /// Writes man pages.

@@ -12,7 +12,9 @@ pub(crate) mod manual;
 mod namespaces;
 pub(crate) mod provider;
 pub(crate) mod resource;
+mod root;
 pub(crate) mod serve;
+pub(crate) mod settings;
 pub(crate) mod stack;
 pub(crate) mod tls;
 pub(crate) mod token;
@@ -28,6 +30,8 @@ use clap::Subcommand;
 use crate::call::Call;
 use crate::exit::Outcome;
 use crate::limits::TemplateLimits;
+
+pub(crate) use root::Cli;
 
 /// What to do.
 #[derive(Debug, Subcommand)]

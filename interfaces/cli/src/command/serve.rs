@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anneal_node::backup::Backups;
 use anneal_node::lease::table::LeaseSettings;
-use anneal_node::member::{Config, KeySource, Member, MemberError, TlsFiles};
+use anneal_node::member::{Config, KeySource, Member, TlsFiles};
 use anneal_node::replica::{LogLimits, ReplicaConfig};
 #[cfg(feature = "openstack")]
 use anneal_openstack::Keystone;
@@ -24,6 +24,7 @@ use crate::duration;
 use crate::exit::{Failure, Outcome, REFUSED};
 use crate::interrupt::{HangUps, Interrupts};
 use crate::limits::{MemberLimits, TemplateLimits};
+use crate::member_error::failure;
 #[cfg(feature = "openstack")]
 use crate::tenants::Tenants;
 use crate::{encryption_key, log, memory, output, providers, traces};
@@ -37,7 +38,7 @@ ANNEAL_LOG sets what is logged on standard error, such as debug or info,anneal_n
 )]
 pub(crate) struct Serve {
     #[command(flatten)]
-    _file: crate::settings::File,
+    _file: crate::command::settings::File,
 
     /// Where this member keeps the log and the state; made if it is not there
     #[arg(long, value_name = "DIR")]
@@ -107,7 +108,7 @@ pub(crate) struct Serve {
     capacity: u32,
 
     /// A label for `placement`; may be given several times
-    #[arg(long = "label", value_name = "KEY=VALUE", value_parser = super::change::parameter)]
+    #[arg(long = "label", value_name = "KEY=VALUE", value_parser = crate::cli::parameter)]
     labels: Vec<(String, String)>,
 
     /// The cluster gets a newer feature level once every member has known it for this long, and no older release can be a
@@ -359,44 +360,6 @@ fn check(times: &Times) -> Outcome {
         return usage("--raft-election-max must be at least three times --raft-heartbeat");
     }
     Ok(())
-}
-
-/// Why a member did not start, and what to do.
-pub(crate) fn failure(error: MemberError) -> Failure {
-    use anneal_node::storage::directory::DirectoryError;
-    if let MemberError::LeftBehind(why) = error {
-        return Failure::LeftOut(why);
-    }
-    let hint = match &error {
-        MemberError::Directory(DirectoryError::InUse { .. }) => {
-            "one process has a data directory at a time: end the other one, or use another directory"
-        }
-        MemberError::Directory(DirectoryError::Newer { .. }) => "start the newer release on it",
-        MemberError::Listen { .. } => {
-            "choose another address with --listen HOST:PORT, or end what listens there"
-        }
-        MemberError::OtherCluster { .. } => {
-            "join with an empty data directory, or leave --join out"
-        }
-        _ if is_damage(&error) => {
-            "if the other members are well, put a new one in its place: start it with an empty data directory and --join HOST:PORT, then \
-             `anneal cluster replace` the old one; if this is the only one, go on from a backup (`anneal cluster restore`)"
-        }
-        _ => "",
-    };
-    Failure::refused_with(error.to_string(), hint)
-}
-
-/// Files that can't be read as they were written, and not a lack of room or rights.
-fn is_damage(error: &MemberError) -> bool {
-    let MemberError::Storage(error) = error else {
-        return false;
-    };
-    let says = error.to_string();
-    error.kind() == std::io::ErrorKind::InvalidData
-        || ["Corruption", "MANIFEST", "damaged"]
-            .iter()
-            .any(|word| says.contains(word))
 }
 
 /// Where to listen: as an endpoint, but the port may be 0 for any that is free.

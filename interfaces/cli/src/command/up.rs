@@ -7,10 +7,11 @@ use anneal_client::{Client, Error, Goal, More, Read, StackName, v1};
 use anneal_node::submit::check_name;
 use clap::Args;
 
-use super::change::{Base, Imports, Inputs, Plan, StackOptions};
+use super::change::{Base, Imports, Plan, StackOptions};
 use super::stack::preview::preview;
 use super::stack::submit::warn;
 use crate::call::{Call, Session};
+use crate::cli::Inputs;
 use crate::cli::{Patience, WaitAtMost};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};

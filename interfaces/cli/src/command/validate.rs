@@ -11,10 +11,10 @@ use anneal_template::{Hot, Limits};
 use clap::Args;
 use tokio::runtime::Handle;
 
-use super::change::Inputs;
 use super::up::name_of;
 use crate::call::Call;
 use crate::cli::Form;
+use crate::cli::Inputs;
 use crate::exit::{Failure, Outcome, REFUSED};
 use crate::output::problems::{show, sum_by_text, unlisted};
 use crate::output::{Out, json, text};

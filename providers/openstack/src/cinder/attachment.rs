@@ -7,13 +7,14 @@ use serde_json::{Value, json};
 
 use super::{VOLUMES, version_for};
 use crate::cloud::Service;
-use crate::exchange::{Answer, Ask};
-use crate::find::Named;
-use crate::flow::{Leftovers, link_id, names_only};
-use crate::mark::Mark;
+use crate::cloud::exchange::{Answer, Ask};
+use crate::cloud::find::Named;
+use crate::flow::{link_id, names_only};
+use crate::object::Leftovers;
+use crate::object::mark::Mark;
+use crate::object::row::{Object, ids};
+use crate::object::status::Status;
 use crate::object::{Call, Kept, ResourceType};
-use crate::row::{Object, ids};
-use crate::status::Status;
 
 const ATTACHMENT: Object = Object {
     type_name: "OS::Cinder::VolumeAttachment",

@@ -8,13 +8,14 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use crate::cloud::Service;
-use crate::exchange::Ask;
-use crate::find::Named;
-use crate::flow::{Leftovers, link_id, names_only};
-use crate::listing::Collection;
-use crate::mark::{Mark, known};
+use crate::cloud::exchange::Ask;
+use crate::cloud::find::Named;
+use crate::cloud::listing::Collection;
+use crate::flow::{link_id, names_only};
+use crate::object::Leftovers;
+use crate::object::mark::{Mark, known};
+use crate::object::row::{Field, Object, fields, id, ids};
 use crate::object::{Call, Change, Kept, ResourceType};
-use crate::row::{Field, Object, fields, id, ids};
 
 const ENCRYPTION: Object = Object {
     type_name: "OS::Cinder::EncryptedVolumeType",

@@ -7,14 +7,14 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use crate::cloud::Service;
-use crate::exchange::{Ask, in_query};
-use crate::find::Named;
-use crate::flow::compare::{Compared, by_fields, mismatch};
+use crate::cloud::exchange::{Ask, in_query};
+use crate::cloud::find::Named;
+use crate::cloud::listing::Collection;
 use crate::joined::{Joins, TARGET};
-use crate::listing::Collection;
-use crate::mark::{KEY, Mark};
+use crate::object::compare::{Compared, by_fields, mismatch};
+use crate::object::mark::{KEY, Mark};
+use crate::object::row::{Field, Object, fields, id, ids, named, texts};
 use crate::object::{Call, Change, Kept, ResourceType};
-use crate::row::{Field, Object, fields, id, ids, named, texts};
 
 const FIELDS: &[Field] = &[Field::entries("specs")];
 
@@ -145,7 +145,7 @@ impl ResourceType for QosSpecs {
                 specs["consumer"] = object["consumer"].clone();
                 Some(specs)
             }
-            _ => crate::row::seen(&SPECS, object, property),
+            _ => crate::object::row::seen(&SPECS, object, property),
         }
     }
 

@@ -12,14 +12,14 @@ use serde_json::{Value, json};
 
 use super::VOLUMES;
 use crate::cloud::Service;
-use crate::exchange::Ask;
-use crate::find::Named;
-use crate::flow::OWN;
-use crate::flow::compare::{Compared, by_fields, if_resolved, mismatch};
-use crate::mark::Mark;
+use crate::cloud::exchange::Ask;
+use crate::cloud::find::Named;
+use crate::object::OWN;
+use crate::object::compare::{Compared, by_fields, if_resolved, mismatch};
+use crate::object::mark::Mark;
+use crate::object::row::{Field, Object, attributes, fields, id, ids, named_and_marked, seen};
+use crate::object::status::{Status, until};
 use crate::object::{Call, Change, Kept, ResourceType};
-use crate::row::{Field, Object, attributes, fields, id, ids, named_and_marked, seen};
-use crate::status::{Status, until};
 
 /// A volume that is in use grows since this version.
 const GROWS_IN_USE: &str = "3.42";

@@ -6,14 +6,14 @@ use anneal_provider::{Failure, TypeSchema, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use crate::access::{Access, projects};
 use crate::cloud::Service;
-use crate::exchange::{Ask, in_query};
-use crate::flow::compare::{Compared, by_access, by_fields};
-use crate::listing::Collection;
-use crate::mark::Mark;
+use crate::cloud::exchange::{Ask, in_query};
+use crate::cloud::listing::Collection;
+use crate::object::access::{Access, projects};
+use crate::object::compare::{Compared, by_access, by_fields};
+use crate::object::mark::Mark;
+use crate::object::row::{Field, Object, fields, id, named_and_marked, seen};
 use crate::object::{Call, Change, Kept, ResourceType};
-use crate::row::{Field, Object, fields, id, named_and_marked, seen};
 
 const TYPE: Object = Object {
     type_name: "OS::Cinder::VolumeType",

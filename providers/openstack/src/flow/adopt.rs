@@ -4,8 +4,9 @@ use anneal_provider::{Failure, Values, is_physical_name_of};
 use serde_json::Value;
 
 use super::Flow;
-use crate::mark::{KEY, Mark};
-use crate::row::{id, is_labelled};
+use crate::object::Leftovers;
+use crate::object::mark::{KEY, Mark};
+use crate::object::row::{id, is_labelled};
 
 /// Properties that identify an object of a type without names.
 const IDENTIFYING: [&str; 5] = [
@@ -15,14 +16,6 @@ const IDENTIFYING: [&str; 5] = [
     "port_id",
     "security_group",
 ];
-
-/// How a type's objects are found after their cluster is lost.
-pub(crate) enum Leftovers {
-    /// The properties identify the object. Holds its id, if it exists.
-    Identified(Option<String>),
-    /// The object is among these, if it exists.
-    Among(Vec<Value>),
-}
 
 /// How well an object is tied to a resource.
 #[derive(Clone, Copy, PartialEq, Eq)]

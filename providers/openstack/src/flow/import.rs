@@ -12,12 +12,12 @@ use std::collections::BTreeMap;
 use anneal_provider::{Failure, Found, Made, PropertyDifference, PropertyPath, Recorded, Values};
 use serde_json::{Value, json};
 
-use super::compare::{Mismatch, if_resolved};
 use super::{Flow, top};
-use crate::find::is_uuid;
+use crate::cloud::find::is_uuid;
+use crate::object::compare::{Mismatch, if_resolved};
+use crate::object::row::id;
+use crate::object::status::{Stage, look};
 use crate::object::{Call, Kept, ResourceType};
-use crate::row::id;
-use crate::status::{Stage, look};
 
 /// Properties whose change interrupts a workload or cannot be undone.
 const DISRUPTIVE: &[(&str, &[&str])] = &[

@@ -6,11 +6,10 @@ use anneal_provider::{Failure, FailureClass, HandoverStep, Prior, Values};
 use serde_json::Value;
 
 use super::Flow;
-use super::compare::if_resolved;
-use crate::find::Named;
-use crate::object::{Call, Kept, ResourceType};
-use crate::row::{Takes, ids};
-use crate::status::look;
+use crate::cloud::find::Named;
+use crate::object::compare::if_resolved;
+use crate::object::row::{Takes, ids};
+use crate::object::{Kept, Predecessor};
 
 /// Properties that the service cannot change, and for which Heat fails instead of replacing the
 /// object. Replacing a project or user would orphan everything that it owns.
@@ -29,30 +28,6 @@ const RESTORE_PAUSES: [Duration; 4] = [
     Duration::from_secs(4),
     Duration::from_secs(8),
 ];
-
-/// An object that is being replaced.
-pub(crate) struct Predecessor<'a> {
-    pub(crate) id: &'a str,
-    pub(crate) kept: &'a Kept,
-    /// The properties of its last create or update. Empty if they are unknown.
-    pub(crate) properties: &'a Values,
-    pub(crate) attributes: Option<&'a Values>,
-}
-
-impl Predecessor<'_> {
-    /// Reads the object. `None` if it is gone, or if another stack has imported it since.
-    pub(crate) async fn read(
-        &self,
-        call: &Call<'_>,
-        kind: &dyn ResourceType,
-    ) -> Result<Option<Value>, Failure> {
-        let is_own = |object: &Value| {
-            let owner = kind.object().mark.instance_on(object);
-            owner.is_none_or(|owner| owner == call.ctx.instance_id)
-        };
-        Ok(look(call, kind, self.id).await?.filter(is_own))
-    }
-}
 
 impl Flow<'_> {
     pub(super) fn is_unchangeable(&self, property: &str) -> bool {

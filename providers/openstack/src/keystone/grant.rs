@@ -8,11 +8,11 @@ use serde_json::Value;
 
 use super::row;
 use crate::cloud::Service;
-use crate::exchange::{Ask, in_query};
-use crate::find::Named;
+use crate::cloud::exchange::{Ask, in_query};
+use crate::cloud::find::Named;
 use crate::joined::{Joined, Joins, TARGET};
+use crate::object::row::{Field, Object, ids};
 use crate::object::{Call, ResourceType};
-use crate::row::{Field, Object, ids};
 
 /// The types of this file.
 pub(super) fn kinds() -> Vec<Box<dyn ResourceType>> {

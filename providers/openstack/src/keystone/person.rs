@@ -9,13 +9,13 @@ use serde_json::{Value, json};
 use super::grant::{self, Grants, Holder, OF_GROUP, OF_USER};
 use super::row;
 use crate::cloud::Service;
-use crate::exchange::Ask;
-use crate::find::Named;
-use crate::flow::OWN;
-use crate::flow::compare::{Compared, by_fields, missing};
+use crate::cloud::exchange::Ask;
+use crate::cloud::find::Named;
 use crate::joined::{Joins, put};
+use crate::object::OWN;
+use crate::object::compare::{Compared, by_fields, missing};
+use crate::object::row::{Field, Object, id, ids, texts};
 use crate::object::{Call, Kept, ResourceType};
-use crate::row::{Field, Object, id, ids, texts};
 
 const USER: Object = row(
     "OS::Keystone::User",

@@ -11,16 +11,18 @@ use anneal_provider::{
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use super::table::{After, comes_after, one_of};
+use super::table::one_of;
 use crate::cloud::Service;
-use crate::exchange::{Ask, in_query};
-use crate::find::Named;
-use crate::flow::compare::{Compared, by_fields};
-use crate::flow::{Leftovers, link_id, names_only};
-use crate::listing::Collection;
-use crate::mark::Mark;
+use crate::cloud::exchange::{Ask, in_query};
+use crate::cloud::find::Named;
+use crate::cloud::listing::Collection;
+use crate::flow::{link_id, names_only};
+use crate::object::Leftovers;
+use crate::object::compare::{Compared, by_fields};
+use crate::object::mark::Mark;
+use crate::object::row::{Field, Object, ids};
 use crate::object::{Call, Change, Kept, ResourceType};
-use crate::row::{Field, Object, ids};
+use crate::ordering::{After, comes_after};
 
 const PORTS: Collection = Collection::network("ports", "port", "ports");
 const ROUTERS: Collection = Collection::network("routers", "router", "routers");
@@ -483,7 +485,8 @@ impl ResourceType for FloatingIpAssociation {
         properties: &Values,
         _changed: &BTreeSet<String>,
     ) -> Result<Change, Failure> {
-        self.put(call, crate::row::id(object)?, properties).await?;
+        self.put(call, crate::object::row::id(object)?, properties)
+            .await?;
         Ok(Change::Made)
     }
 

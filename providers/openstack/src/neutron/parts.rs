@@ -1,11 +1,11 @@
 //! Neutron's types that are parts of another object each: rules of a QoS policy, and forwarded ports of a floating IP.
 
-use crate::find::Named;
-use crate::listing::Collection;
-use crate::mark::Mark;
+use crate::cloud::find::Named;
+use crate::cloud::listing::Collection;
 use crate::object::ResourceType;
+use crate::object::mark::Mark;
+use crate::object::row::{Field, Object};
 use crate::part::Part;
-use crate::row::{Field, Object};
 
 const OF_POLICY: &[Field] = &[Field::apart("policy")];
 

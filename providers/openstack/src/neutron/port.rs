@@ -6,16 +6,17 @@ use anneal_provider::{Failure, HandoverStep, TypeSchema, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use super::table::{STATUS, comes_after, put_tags, seen};
+use super::table::{STATUS, put_tags, seen};
 use crate::cloud::Service;
-use crate::exchange::Ask;
-use crate::find::Named;
-use crate::flow::Predecessor;
-use crate::flow::compare::satisfies;
-use crate::listing::Collection;
-use crate::mark::Mark;
+use crate::cloud::exchange::Ask;
+use crate::cloud::find::Named;
+use crate::cloud::listing::Collection;
+use crate::object::Predecessor;
+use crate::object::compare::satisfies;
+use crate::object::mark::Mark;
+use crate::object::row::{Field, Object, Wanted, attributes, fields, ids, is_wanted};
 use crate::object::{Call, Kept, ResourceType};
-use crate::row::{Field, Object, Wanted, attributes, fields, ids, is_wanted};
+use crate::ordering::comes_after;
 
 const PORT: Object = Object {
     type_name: "OS::Neutron::Port",

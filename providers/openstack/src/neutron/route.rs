@@ -6,16 +6,16 @@ use anneal_provider::{Failure, TypeSchema, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use super::table::comes_after;
 use crate::cloud::Service;
-use crate::exchange::Ask;
-use crate::find::Named;
-use crate::flow::Leftovers;
+use crate::cloud::exchange::Ask;
+use crate::cloud::find::Named;
+use crate::cloud::listing::Collection;
 use crate::joined::{Joined, Joins, TARGET};
-use crate::listing::Collection;
-use crate::mark::{Mark, known};
+use crate::object::Leftovers;
+use crate::object::mark::{Mark, known};
+use crate::object::row::{Field, Object, ids};
 use crate::object::{Call, Kept, ResourceType};
-use crate::row::{Field, Object, ids};
+use crate::ordering::comes_after;
 
 const ROUTERS: Collection = Collection::network("routers", "router", "routers");
 

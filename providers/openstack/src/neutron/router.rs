@@ -7,12 +7,13 @@ use async_trait::async_trait;
 use serde_json::Value;
 
 use super::port::addresses_body;
-use super::table::{STATUS, comes_after, put_tags, seen};
-use crate::find::Named;
-use crate::listing::Collection;
-use crate::mark::Mark;
+use super::table::{STATUS, put_tags, seen};
+use crate::cloud::find::Named;
+use crate::cloud::listing::Collection;
+use crate::object::mark::Mark;
+use crate::object::row::{Field, Object, Wanted, fields, ids, is_wanted};
 use crate::object::{Call, Kept, ResourceType};
-use crate::row::{Field, Object, Wanted, fields, ids, is_wanted};
+use crate::ordering::comes_after;
 
 const ROUTER: Object = Object {
     type_name: "OS::Neutron::Router",

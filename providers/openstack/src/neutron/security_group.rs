@@ -11,15 +11,17 @@ use http::StatusCode;
 use serde_json::{Map, Value, json};
 
 use super::table::seen;
+use crate::cidr::network_of;
 use crate::cloud::Service;
-use crate::exchange::Ask;
-use crate::find::Named;
-use crate::flow::OWN;
-use crate::flow::compare::{Compared, Mismatch, by_fields, if_resolved};
-use crate::listing::Collection;
-use crate::mark::{self, Mark};
+use crate::cloud::exchange::Ask;
+use crate::cloud::find::Named;
+use crate::cloud::listing::Collection;
+use crate::object::OWN;
+use crate::object::compare::{Compared, Mismatch, by_fields, if_resolved};
+use crate::object::mark;
+use crate::object::mark::Mark;
+use crate::object::row::{Field, Object, id, ids};
 use crate::object::{Call, Kept, ResourceType};
-use crate::row::{Field, Object, id, ids};
 
 const GROUP: Object = Object {
     type_name: "OS::Neutron::SecurityGroup",
@@ -335,39 +337,4 @@ async fn add(call: &Call<'_>, rules: Vec<Value>) -> Result<(), Failure> {
         }
     }
     Ok(())
-}
-
-/// `10.1.2.3/8` is `10.0.0.0/8`, and an address alone is a network of one.
-pub(crate) fn network_of(prefix: &str) -> String {
-    let (address, length) = prefix.split_once('/').unwrap_or((prefix, ""));
-    match address.parse::<std::net::IpAddr>() {
-        Ok(std::net::IpAddr::V4(address)) => {
-            let length = length.parse().unwrap_or(32_u32).min(32);
-            let mask = u32::MAX.checked_shl(32 - length).unwrap_or_default();
-            let address = std::net::Ipv4Addr::from(u32::from(address) & mask);
-            format!("{address}/{length}")
-        }
-        Ok(std::net::IpAddr::V6(address)) => {
-            let length = length.parse().unwrap_or(128_u32).min(128);
-            let mask = u128::MAX.checked_shl(128 - length).unwrap_or_default();
-            let address = std::net::Ipv6Addr::from(u128::from(address) & mask);
-            format!("{address}/{length}")
-        }
-        Err(_) => prefix.to_owned(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_prefix_is_the_network_that_it_is_in() {
-        assert_eq!(network_of("10.1.2.3/8"), "10.0.0.0/8");
-        assert_eq!(network_of("10.1.2.3"), "10.1.2.3/32");
-        assert_eq!(network_of("0.0.0.0/0"), "0.0.0.0/0");
-        assert_eq!(network_of("2001:db8::1/32"), "2001:db8::/32");
-        assert_eq!(network_of("::/0"), "::/0");
-        assert_eq!(network_of("any"), "any");
-    }
 }

@@ -2,18 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use anneal_provider::{ComesAfter, Diagnostic, Failure, PropertyPath, TypeSchema, Values};
+use anneal_provider::{Diagnostic, Failure, PropertyPath, TypeSchema, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use crate::exchange::Ask;
-use crate::find::Named;
-use crate::flow::compare::{Compared, by_fields, mismatch};
-use crate::listing::Collection;
-use crate::mark::Mark;
+use crate::cloud::exchange::Ask;
+use crate::cloud::find::Named;
+use crate::cloud::listing::Collection;
+use crate::object::compare::{Compared, by_fields, mismatch};
+use crate::object::mark::Mark;
+use crate::object::row::{Field, Object, Wanted, fields, id, ids, texts};
+use crate::object::status::Status;
 use crate::object::{Call, Change, Kept, ResourceType, put};
-use crate::row::{Field, Object, Wanted, fields, id, ids, texts};
-use crate::status::Status;
+use crate::ordering::{After, comes_after};
 
 /// What can be up, down, or on its way there.
 pub(super) const STATUS: Status = Status {
@@ -22,9 +23,6 @@ pub(super) const STATUS: Status = Status {
     failed: &["ERROR"],
     lingers: false,
 };
-
-/// What comes first without being referred to: type, place in this resource, place in the other one.
-pub(crate) type After = (&'static str, &'static str, &'static str);
 
 struct Row {
     object: Object,
@@ -220,27 +218,6 @@ pub(super) fn kinds() -> Vec<Box<dyn ResourceType>> {
     ROWS.iter().map(kind).collect()
 }
 
-/// Puts into a schema what comes first. Templates may use the older names of properties.
-pub(crate) fn comes_after(schema: &mut TypeSchema, after: &[After]) {
-    let with_older = |place: &str| {
-        let word = |word: &str| match word {
-            "network" | "subnet" | "router" | "floating_network" => format!("{word}|{word}_id"),
-            other => other.to_owned(),
-        };
-        let steps = place.split('>').map(|step| {
-            let words: Vec<String> = step.split('.').map(word).collect();
-            words.join(".")
-        });
-        steps.collect::<Vec<_>>().join(">")
-    };
-    let after = after.iter().map(|(type_name, own, others)| ComesAfter {
-        type_name: (*type_name).to_owned(),
-        own: with_older(own),
-        others: with_older(others),
-    });
-    schema.comes_after.extend(after);
-}
-
 /// Says so if neither of two properties is given.
 pub(crate) fn one_of(
     properties: &Values,
@@ -377,7 +354,7 @@ impl ResourceType for NetworkObject {
         match self.object().type_name {
             // Rules are immutable.
             RULE => Ok(()),
-            _ => crate::mark::put_on(call, self.object(), object).await,
+            _ => crate::object::mark::put_on(call, self.object(), object).await,
         }
     }
 }
@@ -415,7 +392,7 @@ pub(super) fn seen(row: &Object, object: &Value, property: &str) -> Option<Value
             tags.sort_by_key(Value::to_string);
             Some(tags.into())
         }
-        _ => crate::row::seen(row, object, property),
+        _ => crate::object::row::seen(row, object, property),
     }
 }
 

@@ -6,12 +6,12 @@ use anneal_provider::{Failure, TypeSchema, Values};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use crate::exchange::Ask;
-use crate::find::Named;
-use crate::listing::Collection;
-use crate::mark::Mark;
+use crate::cloud::exchange::Ask;
+use crate::cloud::find::Named;
+use crate::cloud::listing::Collection;
+use crate::object::mark::Mark;
+use crate::object::row::{Field, Object, Wanted, fields, id, ids};
 use crate::object::{Call, Change, ResourceType, put};
-use crate::row::{Field, Object, Wanted, fields, id, ids};
 
 const TRUNK: Object = Object {
     type_name: "OS::Neutron::Trunk",
@@ -97,7 +97,7 @@ impl ResourceType for Trunk {
     }
 
     fn seen(&self, object: &Value, property: &str) -> Option<Value> {
-        let mut seen = crate::row::seen(&TRUNK, object, property)?;
+        let mut seen = crate::object::row::seen(&TRUNK, object, property)?;
         if let Some(sub_ports) = seen.as_array_mut() {
             sub_ports.sort_by_key(Value::to_string);
         }

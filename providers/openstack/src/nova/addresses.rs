@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::networks::{NETWORKS, SUBNETS};
 use crate::object::Call;
-use crate::row::id;
+use crate::object::row::id;
 
 /// Where the server can be reached, as it shows in the server: one that lost an interface differs.
 pub(super) fn seen(server: &Value) -> Value {

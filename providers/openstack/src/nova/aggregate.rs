@@ -7,11 +7,11 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use crate::cloud::Service;
-use crate::exchange::Ask;
-use crate::listing::Collection;
-use crate::mark::Mark;
+use crate::cloud::exchange::Ask;
+use crate::cloud::listing::Collection;
+use crate::object::mark::Mark;
+use crate::object::row::{Field, Object, id, texts};
 use crate::object::{Call, Kept, ResourceType};
-use crate::row::{Field, Object, id, texts};
 
 const AGGREGATE: Object = Object {
     type_name: "OS::Nova::HostAggregate",
@@ -121,7 +121,7 @@ impl ResourceType for HostAggregate {
         match property {
             "hosts" => Some(json!(texts(object.get("hosts")))),
             "metadata" => Some(object["metadata"].clone()),
-            _ => crate::row::seen(&AGGREGATE, object, property),
+            _ => crate::object::row::seen(&AGGREGATE, object, property),
         }
     }
 }

@@ -7,9 +7,9 @@ use anneal_provider::{Failure, Values};
 use serde_json::{Value, json};
 
 use crate::cinder::version_for;
-use crate::find::Named;
+use crate::cloud::find::Named;
 use crate::object::Call;
-use crate::row::ids;
+use crate::object::row::ids;
 
 /// A volume made for a server has a type of its own since this version.
 const VOLUME_TYPES: &str = "2.67";

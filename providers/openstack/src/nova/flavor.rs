@@ -7,14 +7,14 @@ use anneal_provider::{Failure, TypeSchema, Values, physical_name};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use crate::access::{Access, projects};
 use crate::cloud::Service;
-use crate::exchange::{Ask, in_query};
-use crate::flow::compare::{Compared, by_access, by_fields, mismatch};
-use crate::listing::Collection;
-use crate::mark::Mark;
+use crate::cloud::exchange::{Ask, in_query};
+use crate::cloud::listing::Collection;
+use crate::object::access::{Access, projects};
+use crate::object::compare::{Compared, by_access, by_fields, mismatch};
+use crate::object::mark::Mark;
+use crate::object::row::{Field, Object, attributes, fields, id, named_and_marked, seen};
 use crate::object::{Call, Change, Kept, ResourceType};
-use crate::row::{Field, Object, attributes, fields, id, named_and_marked, seen};
 
 /// Flavors have a description, in which the mark stands, since this version.
 const DESCRIBED: &str = "2.55";
@@ -108,7 +108,7 @@ impl ResourceType for Flavor {
         properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
         let Some(properties) = properties else {
-            return crate::mark::find(self, call, None).await;
+            return crate::object::mark::find(self, call, None).await;
         };
         let known = known_as(call, properties);
         let found = self.look(call, &known).await?;

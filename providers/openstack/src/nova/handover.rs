@@ -11,9 +11,9 @@ use super::selector::{Matching, selectors};
 use super::server::Server;
 use super::termination;
 use crate::cinder::version_for;
-use crate::flow::Predecessor;
-use crate::flow::compare::if_resolved;
-use crate::mark::Mark;
+use crate::object::Predecessor;
+use crate::object::compare::if_resolved;
+use crate::object::mark::Mark;
 use crate::object::{Call, ResourceType};
 
 /// Carries out one step on the old server.

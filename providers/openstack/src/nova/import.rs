@@ -9,12 +9,12 @@ use super::networks::{PORTS, has_own_port};
 use super::selector::{Matching, selectors};
 use super::server::{Server, metadata};
 use crate::cloud::Service;
-use crate::exchange::Ask;
-use crate::find::Named;
-use crate::flow::compare::{Compared, Mismatch, by_fields, if_resolved, mismatch, missing};
-use crate::mark::Mark;
+use crate::cloud::exchange::Ask;
+use crate::cloud::find::Named;
+use crate::object::compare::{Compared, Mismatch, by_fields, if_resolved, mismatch, missing};
+use crate::object::mark::Mark;
+use crate::object::row::{id, ids, texts};
 use crate::object::{Call, Kept};
-use crate::row::{id, ids, texts};
 
 /// The key in [`Kept::own`] of the imported implicit ports: the `port_extra_properties` by port id.
 /// The first change of `networks` tags these ports and drops the key.

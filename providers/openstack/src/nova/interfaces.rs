@@ -10,13 +10,13 @@ use super::networks::{NETWORKS, PORTS, declared, floating_ips, put};
 use super::ports::{self, implicit_ports};
 use super::selector::{Matching, selectors};
 use crate::cloud::Service;
-use crate::exchange::Ask;
-use crate::find::{Named, is_uuid};
-use crate::flow::compare::if_resolved;
-use crate::listing::Collection;
-use crate::mark;
+use crate::cloud::exchange::Ask;
+use crate::cloud::find::{Named, is_uuid};
+use crate::cloud::listing::Collection;
+use crate::object::compare::if_resolved;
+use crate::object::mark;
+use crate::object::row::{id, ids};
 use crate::object::{Call, Kept};
-use crate::row::{id, ids};
 
 const ADDRESSES: Collection = Collection::network("floatingips", "floatingip", "floatingips");
 

@@ -11,16 +11,18 @@ use http::StatusCode;
 use serde_json::{Value, json};
 use ssh_key::private::{Ed25519Keypair, PrivateKey};
 
+use crate::cloud::exchange::{Ask, in_query};
+use crate::cloud::find::Named;
+use crate::cloud::listing::Collection;
+use crate::cloud::listing::REFERENCE;
 use crate::cloud::{Cloud, Service};
-use crate::exchange::{Ask, in_query};
-use crate::find::Named;
-use crate::flow::{Leftovers, REFERENCE};
-use crate::listing::Collection;
 use crate::location::Location;
-use crate::mark::{self, Mark};
+use crate::object::Leftovers;
+use crate::object::mark;
+use crate::object::mark::Mark;
+use crate::object::row::{Field, Object, ids};
 use crate::object::{Call, Kept, ResourceType};
 use crate::ownership::last_reported;
-use crate::row::{Field, Object, ids};
 
 const PAIR: Object = Object {
     type_name: KeyPair::TYPE_NAME,

@@ -9,13 +9,14 @@ use sha2::{Digest, Sha256};
 
 use super::SERVERS;
 use crate::cloud::Service;
-use crate::exchange::{Ask, in_query};
-use crate::find::Named;
-use crate::listing::Collection;
-use crate::mark::{self, Mark};
+use crate::cloud::exchange::{Ask, in_query};
+use crate::cloud::find::Named;
+use crate::cloud::listing::Collection;
 use crate::neutron::port_body;
 use crate::object::Call;
-use crate::row::{id, ids};
+use crate::object::mark;
+use crate::object::mark::Mark;
+use crate::object::row::{id, ids};
 
 pub(super) const NETWORKS: Collection = Collection::network("networks", "network", "networks");
 pub(super) const PORTS: Collection = Collection::network("ports", "port", "ports");

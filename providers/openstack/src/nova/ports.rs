@@ -12,13 +12,13 @@ use super::interfaces::{detach, interfaces};
 use super::networks::{NETWORKS, PORTS, declared, has_own_port, own_ports, port_name};
 use super::selector::{Matching, Selector, selectors};
 use crate::cloud::Service;
-use crate::exchange::Ask;
-use crate::find::Named;
-use crate::flow::compare::satisfies;
-use crate::mark;
+use crate::cloud::exchange::Ask;
+use crate::cloud::find::Named;
 use crate::neutron::port_body;
+use crate::object::compare::satisfies;
+use crate::object::mark;
+use crate::object::row::{id, ids};
 use crate::object::{Call, Kept};
-use crate::row::{id, ids};
 
 const EXTRA: &str = "port_extra_properties";
 
@@ -163,7 +163,7 @@ async fn explicit_ports(
 ) -> Result<Vec<Value>, Failure> {
     let mut explicit = Vec::new();
     for port in entries.iter().filter_map(|entry| entry.get("port")) {
-        match crate::flow::compare::if_resolved(ids(call, Named::Port, port).await)? {
+        match crate::object::compare::if_resolved(ids(call, Named::Port, port).await)? {
             Some(id) => explicit.push(id),
             None => explicit.extend(attached.iter().map(|it| it["port_id"].clone())),
         }

@@ -9,11 +9,11 @@ use super::agent::Agent;
 use super::server::metadata;
 use super::user_data;
 use crate::cloud::Service;
-use crate::exchange::Ask;
-use crate::find::Named;
+use crate::cloud::exchange::Ask;
+use crate::cloud::find::Named;
+use crate::object::row::{id, ids};
+use crate::object::status::until;
 use crate::object::{Call, ResourceType};
-use crate::row::{id, ids};
-use crate::status::until;
 
 /// A rebuild takes new user data since this version.
 const NEW_USER_DATA: &str = "2.57";

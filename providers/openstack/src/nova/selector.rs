@@ -4,10 +4,10 @@ use anneal_provider::{Failure, Values};
 use serde_json::Value;
 
 use super::networks::declared;
-use crate::find::Named;
-use crate::flow::compare::satisfies;
+use crate::cloud::find::Named;
 use crate::object::Call;
-use crate::row::ids;
+use crate::object::compare::satisfies;
+use crate::object::row::ids;
 
 /// An entry of `networks`, with names resolved to ids. Null stands for "any".
 pub(super) struct Selector {

@@ -18,15 +18,17 @@ use super::{
     user_data,
 };
 use crate::cloud::Service;
-use crate::exchange::Ask;
-use crate::find::Named;
-use crate::flow::compare::Compared;
-use crate::flow::{OWN, Predecessor};
-use crate::mark::{self, Mark};
-use crate::neutron::comes_after;
+use crate::cloud::exchange::Ask;
+use crate::cloud::find::Named;
+use crate::object::OWN;
+use crate::object::Predecessor;
+use crate::object::compare::Compared;
+use crate::object::mark;
+use crate::object::mark::Mark;
+use crate::object::row::{Field, Object, attributes, fields, id, ids, named_and_marked, seen};
+use crate::object::status::{Status, until};
 use crate::object::{Call, Change, Kept, ResourceType};
-use crate::row::{Field, Object, attributes, fields, id, ids, named_and_marked, seen};
-use crate::status::{Status, until};
+use crate::ordering::comes_after;
 
 const SERVER: Object = Object {
     type_name: "OS::Nova::Server",

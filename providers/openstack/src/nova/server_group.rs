@@ -5,12 +5,12 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use crate::cloud::Service;
-use crate::exchange::Ask;
-use crate::flow::Leftovers;
-use crate::listing::Collection;
-use crate::mark::Mark;
+use crate::cloud::exchange::Ask;
+use crate::cloud::listing::Collection;
+use crate::object::Leftovers;
+use crate::object::mark::Mark;
+use crate::object::row::Object;
 use crate::object::{Call, ResourceType};
-use crate::row::Object;
 
 /// Soft policies are known since this version; rules, and one policy instead of a list, since the other.
 const SOFT: &str = "2.15";

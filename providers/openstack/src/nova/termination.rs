@@ -13,9 +13,9 @@ use serde_json::{Value, json};
 use super::SERVERS;
 use super::block_device::disks;
 use crate::cloud::Service;
-use crate::exchange::Ask;
-use crate::find::{Named, is_uuid};
-use crate::flow::compare::if_resolved;
+use crate::cloud::exchange::Ask;
+use crate::cloud::find::{Named, is_uuid};
+use crate::object::compare::if_resolved;
 use crate::object::{Call, Kept};
 
 /// A server reports `delete_on_termination` of its volumes since this microversion.

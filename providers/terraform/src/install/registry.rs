@@ -10,7 +10,8 @@ use super::fetch::{Document, document, shown};
 use super::platform::Platform;
 use super::server::{Archive, Expected, Offer};
 use super::settings::{PROVIDERS_SERVICE, Services, Token};
-use super::signature::signer;
+#[cfg(feature = "openpgp")]
+use super::signature::{SignatureError, verify};
 
 /// The versions of the protocol between a provider and its host that are spoken here.
 const SPOKEN: [&str; 2] = ["5", "6"];
@@ -131,13 +132,7 @@ async fn signed(
     let list = referred(found, &package.shasums_url, token).await?;
     let signature = referred(found, &package.shasums_signature_url, token).await?;
     let keys: Vec<&str> = keys.iter().map(|key| key.ascii_armor.as_str()).collect();
-    let Some(key) = signer(&list.text, &signature.text, &keys) else {
-        let message = format!(
-            "none of the registry's keys has signed {} (or in a way that is not known here: RSA and Ed25519 are, with SHA-2)",
-            shown(&list.url)
-        );
-        return Err(Error::lasting(message, ASK));
-    };
+    let key = signing_key(&list, &signature, &keys)?;
     let is_listed = String::from_utf8_lossy(&list.text).lines().any(|line| {
         let mut words = line.split_whitespace();
         let sha256 = words.next().unwrap_or_default();
@@ -154,6 +149,36 @@ async fn signed(
         package.shasum
     );
     Err(Error::lasting(message, ASK))
+}
+
+/// Returns the ID of the key that signed the checksum list.
+#[cfg(feature = "openpgp")]
+fn signing_key(list: &Document, signature: &Document, keys: &[&str]) -> Result<String, Error> {
+    verify(&list.text, &signature.text, keys).map_err(|error| {
+        let message = match error {
+            SignatureError::NoMatchingKey => format!(
+                "none of the registry's keys has signed {} (or in a way that is not known here: RSA and Ed25519 are, with SHA-2)",
+                shown(&list.url)
+            ),
+            SignatureError::RevokedKey(id) => {
+                format!("{} is signed by the revoked key {id}", shown(&list.url))
+            }
+        };
+        Error::lasting(message, ASK)
+    })
+}
+
+/// Rejects every signed package, because this build cannot verify signatures.
+#[cfg(not(feature = "openpgp"))]
+fn signing_key(list: &Document, _signature: &Document, _keys: &[&str]) -> Result<String, Error> {
+    let message = format!(
+        "cannot verify the signature of {}: this build of Anneal has no OpenPGP support",
+        shown(&list.url)
+    );
+    Err(Error::lasting(
+        message,
+        "use a release build (`make build`), or build with `--features openpgp`",
+    ))
 }
 
 async fn referred(found: &Document, text: &str, token: Option<&Token>) -> Result<Document, Error> {

@@ -1,227 +1,145 @@
-//! Whether one of a registry's keys has signed a document: the little of OpenPGP (RFC 4880 and 9580) that this takes.
+//! Verifies detached OpenPGP signatures against the keys that a registry lists.
 //!
-//! RSA, and Ed25519 as GnuPG writes it; SHA-2. Whether a key has expired is not asked: what it has signed before is offered
-//! on. Knows nothing of providers.
+//! The `pgp` crate parses and verifies; this module holds the policy. A signature must be a
+//! version 4 signature of a binary document, with SHA-256, SHA-384 or SHA-512, by an RSA or Ed25519
+//! key. Key validity follows OpenTofu: a subkey must be bound to its primary key, a revoked key is
+//! rejected, and an expired key is accepted, because registries keep serving old releases.
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use ring::digest::{self, SHA1_FOR_LEGACY_USE_ONLY, digest};
-use ring::signature::{
-    ED25519, RSA_PKCS1_2048_8192_SHA256, RSA_PKCS1_2048_8192_SHA384, RSA_PKCS1_2048_8192_SHA512,
-    RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey,
-};
+use pgp::composed::{Deserializable, DetachedSignature, SignedPublicKey, SignedPublicSubKey};
+use pgp::crypto::hash::HashAlgorithm;
+use pgp::packet::{PublicKey, Signature, SignatureType, SignatureVersion};
+use pgp::ser::Serialize;
+use pgp::types::{KeyVersion, PublicParams, VerifyingKey};
 
-/// The kinds of packets that are looked at.
-const SIGNATURE: u8 = 2;
-const KEYS: [u8; 2] = [6, 14];
-/// The curve Ed25519 in the old form of its keys.
-const ED25519_OID: [u8; 9] = [0x2b, 0x06, 0x01, 0x04, 0x01, 0xda, 0x47, 0x0f, 0x01];
+/// Shorter RSA moduli are considered breakable.
+const MIN_RSA_BITS: u16 = 2048;
 
-/// The id of the key that has signed a document; none if none of these has.
+/// The reason why a signature was not accepted.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum SignatureError {
+    /// No listed key produced the signature, or the signature uses an unsupported algorithm.
+    NoMatchingKey,
+    /// The signature is valid, but the key with this ID has been revoked.
+    RevokedKey(String),
+}
+
+/// Returns the ID of the key or subkey that signed `document`, in upper-case hexadecimal.
 ///
-/// Keys are in text form; the signature may be in either.
-pub(super) fn signer(document: &[u8], signature: &[u8], keys: &[&str]) -> Option<String> {
-    let keys: Vec<Key> = keys
-        .iter()
-        .filter_map(|key| unarmored(key))
-        .flat_map(|bytes| keys_in(&bytes))
-        .collect();
-    let text = std::str::from_utf8(signature).ok();
-    let signature = text
-        .and_then(unarmored)
-        .unwrap_or_else(|| signature.to_vec());
-    let mut signatures = packets(&signature).filter(|(kind, _)| *kind == SIGNATURE);
-    signatures.find_map(|(_, body)| {
-        let signature = Signature::read(body)?;
-        let key = keys.iter().find(|key| signature.is_by(key, document))?;
-        Some(key.id.clone())
-    })
-}
-
-struct Key {
-    /// In hexadecimal digits, as people compare it.
-    id: String,
-    material: Material,
-}
-
-enum Material {
-    Rsa { modulus: Vec<u8>, exponent: Vec<u8> },
-    Ed25519(Vec<u8>),
-}
-
-fn keys_in(bytes: &[u8]) -> Vec<Key> {
-    let keys = packets(bytes).filter(|(kind, _)| KEYS.contains(kind));
-    keys.filter_map(|(_, body)| Key::read(body)).collect()
-}
-
-impl Key {
-    fn read(body: &[u8]) -> Option<Self> {
-        let mut rest = Bytes(body);
-        let version = rest.byte()?;
-        let _made_at = rest.take(4)?;
-        let material = match (version, rest.byte()?) {
-            (4, 1 | 3) => Material::Rsa {
-                modulus: rest.number()?.to_vec(),
-                exponent: rest.number()?.to_vec(),
-            },
-            (4, 22) => {
-                let length = rest.byte()?;
-                let curve = rest.take(length.into())?;
-                let point = rest.number()?.strip_prefix(&[0x40])?;
-                (curve == ED25519_OID).then(|| Material::Ed25519(point.to_vec()))?
+/// The keys are ASCII-armored; the signature is armored or binary. Malformed keys are skipped.
+pub(super) fn verify(
+    document: &[u8],
+    signature: &[u8],
+    keys: &[&str],
+) -> Result<String, SignatureError> {
+    let certificates: Vec<SignedPublicKey> =
+        keys.iter().flat_map(|key| parse(key.as_bytes())).collect();
+    let mut error = SignatureError::NoMatchingKey;
+    for DetachedSignature { signature } in parse(signature) {
+        if !is_supported_signature(&signature) {
+            continue;
+        }
+        for certificate in &certificates {
+            match verify_with_certificate(document, &signature, certificate) {
+                Ok(key_id) => return Ok(key_id),
+                Err(SignatureError::NoMatchingKey) => {}
+                Err(revoked) => error = revoked,
             }
-            _ => return None,
-        };
-        let length = u16::try_from(body.len()).ok()?.to_be_bytes();
-        let whole = [&[0x99], &length[..], body].concat();
-        let fingerprint = digest(&SHA1_FOR_LEGACY_USE_ONLY, &whole);
-        let id = super::digest::hex(&fingerprint.as_ref()[12..]).to_uppercase();
-        Some(Self { id, material })
+        }
     }
+    Err(error)
 }
 
-struct Signature<'a> {
-    hash: u8,
-    /// What is signed after the document.
-    trailer: Vec<u8>,
-    numbers: Vec<&'a [u8]>,
+/// Parses armored or binary input, up to the first malformed item.
+fn parse<T: Deserializable>(input: &[u8]) -> Vec<T> {
+    T::from_reader_many_buf(input)
+        .map(|(items, _headers)| items.map_while(Result::ok).collect())
+        .unwrap_or_default()
 }
 
-impl<'a> Signature<'a> {
-    fn read(body: &'a [u8]) -> Option<Self> {
-        let mut rest = Bytes(body);
-        // Version 4, of a document as it is.
-        if rest.take(2)? != [4, 0] {
-            return None;
-        }
-        let (_algorithm, hash) = (rest.byte()?, rest.byte()?);
-        let hashed_length = rest.length()?;
-        rest.take(hashed_length)?;
-        let signed = &body[..body.len() - rest.0.len()];
-        let other_length = rest.length()?;
-        rest.take(other_length)?;
-        let _first_of_hash = rest.take(2)?;
-        let mut numbers = Vec::new();
-        while let Some(number) = rest.number() {
-            numbers.push(number);
-        }
-        let length = u32::try_from(signed.len()).ok()?.to_be_bytes();
-        Some(Self {
-            hash,
-            trailer: [signed, &[4, 0xff], &length].concat(),
-            numbers,
+fn verify_with_certificate(
+    document: &[u8],
+    signature: &Signature,
+    certificate: &SignedPublicKey,
+) -> Result<String, SignatureError> {
+    let primary = &certificate.primary_key;
+    let by_primary = key_id_if_signed(document, signature, primary).map(|id| (id, false));
+    let by_subkey = || {
+        certificate.public_subkeys.iter().find_map(|subkey| {
+            let id = key_id_if_signed(document, signature, &subkey.key)?;
+            is_signing_subkey(primary, subkey).then(|| (id, is_revoked_subkey(primary, subkey)))
         })
+    };
+    let (key_id, subkey_is_revoked) = by_primary
+        .or_else(by_subkey)
+        .ok_or(SignatureError::NoMatchingKey)?;
+    let mut revocations = certificate.details.revocation_signatures.iter();
+    if subkey_is_revoked || revocations.any(|revocation| revocation.verify_key(primary).is_ok()) {
+        return Err(SignatureError::RevokedKey(key_id));
     }
-
-    fn is_by(&self, key: &Key, document: &[u8]) -> bool {
-        let (rsa, hash): (&RsaParameters, _) = match self.hash {
-            8 => (&RSA_PKCS1_2048_8192_SHA256, &digest::SHA256),
-            9 => (&RSA_PKCS1_2048_8192_SHA384, &digest::SHA384),
-            10 => (&RSA_PKCS1_2048_8192_SHA512, &digest::SHA512),
-            _ => return false,
-        };
-        let signed = [document, &self.trailer].concat();
-        match (&key.material, &self.numbers[..]) {
-            (Material::Rsa { modulus, exponent }, [number]) => {
-                let key = RsaPublicKeyComponents {
-                    n: modulus,
-                    e: exponent,
-                };
-                let signature = padded(number, modulus.len());
-                key.verify(rsa, &signed, &signature).is_ok()
-            }
-            (Material::Ed25519(point), [one, other]) => {
-                let signature = [padded(one, 32), padded(other, 32)].concat();
-                let key = UnparsedPublicKey::new(&ED25519, point);
-                key.verify(digest(hash, &signed).as_ref(), &signature)
-                    .is_ok()
-            }
-            _ => false,
-        }
-    }
+    Ok(key_id)
 }
 
-/// A number with the zeros that OpenPGP leaves out before it.
-fn padded(number: &[u8], length: usize) -> Vec<u8> {
-    let mut full = vec![0; length.saturating_sub(number.len())];
-    full.extend_from_slice(number);
-    full
+fn key_id_if_signed(
+    document: &[u8],
+    signature: &Signature,
+    key: &impl VerifyingKey,
+) -> Option<String> {
+    let is_signed = is_supported_key(key) && signature.verify(key, document).is_ok();
+    is_signed.then(|| super::digest::hex(key.legacy_key_id().as_ref()).to_uppercase())
 }
 
-/// The bytes of a text form; none if it is none.
-fn unarmored(text: &str) -> Option<Vec<u8>> {
-    let mut lines = text.lines().map(str::trim);
-    lines.find(|line| line.starts_with("-----BEGIN PGP "))?;
-    // An empty line ends the remarks.
-    lines.find(|line| line.is_empty())?;
-    let is_data = |line: &&str| !line.starts_with(['=', '-']);
-    let data: String = lines.take_while(is_data).collect();
-    STANDARD.decode(data).ok()
-}
-
-/// The packets in bytes, up to the first that makes no sense.
-fn packets(bytes: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
-    let mut rest = Bytes(bytes);
-    std::iter::from_fn(move || rest.packet())
-}
-
-/// What is left to read.
-struct Bytes<'a>(&'a [u8]);
-
-impl<'a> Bytes<'a> {
-    fn take(&mut self, length: usize) -> Option<&'a [u8]> {
-        let (taken, rest) = self.0.split_at_checked(length)?;
-        self.0 = rest;
-        Some(taken)
-    }
-
-    fn byte(&mut self) -> Option<u8> {
-        self.take(1).map(|taken| taken[0])
-    }
-
-    /// A number of `bytes` bytes, the largest first.
-    fn unsigned(&mut self, bytes: usize) -> Option<usize> {
-        let taken = self.take(bytes)?;
-        Some(
-            taken
-                .iter()
-                .fold(0, |all, byte| all << 8 | usize::from(*byte)),
+fn is_supported_signature(signature: &Signature) -> bool {
+    signature.version() == SignatureVersion::V4
+        && signature.typ() == Some(SignatureType::Binary)
+        && matches!(
+            signature.hash_alg(),
+            Some(HashAlgorithm::Sha256 | HashAlgorithm::Sha384 | HashAlgorithm::Sha512)
         )
-    }
+}
 
-    fn length(&mut self) -> Option<usize> {
-        self.unsigned(2)
-    }
+fn is_supported_key(key: &impl VerifyingKey) -> bool {
+    let is_supported_algorithm = match key.public_params() {
+        // The encoding starts with the length of the modulus in bits (RFC 9580, section 3.2).
+        PublicParams::RSA(params) => params.to_bytes().is_ok_and(|encoded| {
+            let bits = encoded.first_chunk().copied().map(u16::from_be_bytes);
+            bits.is_some_and(|bits| bits >= MIN_RSA_BITS)
+        }),
+        PublicParams::EdDSALegacy(_) => true,
+        _ => false,
+    };
+    key.version() == KeyVersion::V4 && is_supported_algorithm
+}
 
-    /// A large number: its length in bits, and its bytes.
-    fn number(&mut self) -> Option<&'a [u8]> {
-        let bits = self.length()?;
-        self.take(bits.div_ceil(8))
-    }
+/// Returns whether `primary` has certified `subkey` for signing, and `subkey` has countersigned.
+fn is_signing_subkey(primary: &PublicKey, subkey: &SignedPublicSubKey) -> bool {
+    verified_subkey_signatures(primary, subkey, SignatureType::SubkeyBinding)
+        .filter(|binding| binding.key_flags().sign())
+        .filter_map(Signature::embedded_signature)
+        .any(|embedded| {
+            embedded
+                .verify_primary_key_binding(&subkey.key, primary)
+                .is_ok()
+        })
+}
 
-    fn packet(&mut self) -> Option<(u8, &'a [u8])> {
-        let head = self.byte()?;
-        if head & 0x80 == 0 {
-            return None;
-        }
-        if head & 0x40 == 0 {
-            let length = match head & 3 {
-                0 => self.unsigned(1)?,
-                1 => self.unsigned(2)?,
-                2 => self.unsigned(4)?,
-                _ => self.0.len(),
-            };
-            return Some((head >> 2 & 0xf, self.take(length)?));
-        }
-        let length = match self.byte()? {
-            short @ 0..192 => short.into(),
-            long @ 192..224 => ((usize::from(long) - 192) << 8) + self.unsigned(1)? + 192,
-            255 => self.unsigned(4)?,
-            // In pieces: neither keys nor signatures are.
-            _ => return None,
-        };
-        Some((head & 0x3f, self.take(length)?))
-    }
+fn is_revoked_subkey(primary: &PublicKey, subkey: &SignedPublicSubKey) -> bool {
+    verified_subkey_signatures(primary, subkey, SignatureType::SubkeyRevocation)
+        .next()
+        .is_some()
+}
+
+/// Returns the signatures of the given type that `primary` has issued for `subkey`.
+fn verified_subkey_signatures<'a>(
+    primary: &PublicKey,
+    subkey: &'a SignedPublicSubKey,
+    signature_type: SignatureType,
+) -> impl Iterator<Item = &'a Signature> {
+    subkey.signatures.iter().filter(move |signature| {
+        signature.typ() == Some(signature_type)
+            && signature
+                .verify_subkey_binding(primary, &subkey.key)
+                .is_ok()
+    })
 }
 
 #[cfg(test)]
@@ -235,6 +153,18 @@ mod tests {
     const BY_RSA: &[u8] = include_bytes!("../../tests/signed/document.rsa.asc");
     const BY_SUBKEY: &[u8] = include_bytes!("../../tests/signed/document.subkey.sig");
     const BY_ED25519: &[u8] = include_bytes!("../../tests/signed/document.ed25519.sig");
+
+    fn signer(document: &[u8], signature: &[u8], keys: &[&str]) -> Option<String> {
+        verify(document, signature, keys).ok()
+    }
+
+    /// Verifies the fixture `document.SIGNATURE.sig` with the fixture `KEY.asc`.
+    fn verify_fixture(signature: &str, key: &str) -> Result<String, SignatureError> {
+        let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/signed");
+        let signature = std::fs::read(format!("{directory}/document.{signature}.sig")).unwrap();
+        let key = std::fs::read_to_string(format!("{directory}/{key}.asc")).unwrap();
+        verify(DOCUMENT, &signature, &[&key])
+    }
 
     #[test]
     fn whoever_has_signed_is_told() {
@@ -270,5 +200,50 @@ mod tests {
         for length in 0..RSA.len() {
             signer(DOCUMENT, BY_RSA, &[&RSA[..length]]);
         }
+    }
+
+    #[test]
+    fn expired_key_is_accepted() {
+        assert!(verify_fixture("expired", "expired").is_ok());
+    }
+
+    #[test]
+    fn revoked_keys_are_rejected() {
+        for name in ["revoked", "revoked-subkey"] {
+            let result = verify_fixture(name, name);
+            assert!(
+                matches!(result, Err(SignatureError::RevokedKey(_))),
+                "{name}: {result:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn subkey_of_another_primary_key_is_rejected() {
+        let mut certificate: SignedPublicKey = parse(ED25519.as_bytes()).remove(0);
+        let other: SignedPublicKey = parse(RSA.as_bytes()).remove(0);
+        certificate.public_subkeys = other.public_subkeys;
+        let key = certificate.to_armored_string(Default::default()).unwrap();
+        assert!(signer(DOCUMENT, BY_ED25519, &[&key]).is_some());
+        assert_eq!(signer(DOCUMENT, BY_SUBKEY, &[&key]), None);
+    }
+
+    #[test]
+    fn unsupported_algorithms_and_text_signatures_are_rejected() {
+        assert!(verify_fixture("rsa2048", "rsa2048").is_ok());
+        for (signature, key) in [
+            ("sha1", "rsa2048"),
+            ("text", "rsa2048"),
+            ("rsa1024", "rsa1024"),
+            ("ecdsa", "ecdsa"),
+        ] {
+            let result = verify_fixture(signature, key);
+            assert_eq!(result, Err(SignatureError::NoMatchingKey), "{signature}");
+        }
+    }
+
+    #[test]
+    fn malformed_key_does_not_hide_later_keys() {
+        assert!(signer(DOCUMENT, BY_RSA, &["", "not a key", RSA]).is_some());
     }
 }

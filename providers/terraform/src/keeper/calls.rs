@@ -23,7 +23,7 @@ use super::message::{Answer, KeyRequest, OutcomeResponse, State};
 use super::place::{Place, make_dir, reached};
 use super::serve::gone;
 use crate::connection::call;
-use crate::host::digest;
+use crate::digest::digest;
 
 /// The first byte of a file says what the rest is.
 const CARRIED_OUT_BY: u8 = b'k';

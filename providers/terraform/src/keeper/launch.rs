@@ -13,7 +13,7 @@ use rustix::process::setsid;
 use super::message::Order;
 use super::place::{Place, reached};
 use super::serve::serve;
-use crate::companion::KEEP_WORD;
+use crate::keeper::KEEP_WORD;
 
 /// What a keeper prints once it listens, or another does in its place.
 const READY: &str = "ready";

@@ -26,8 +26,8 @@ use tonic_prost::ProstCodec;
 use super::message::Order;
 use super::printed::Printed;
 use super::start_error::{StartError, StartProblem};
-use crate::companion::START_WORD;
 use crate::connection::{call, collect, connect};
+use crate::keeper::START_WORD;
 use crate::wire::{Empty, StdioData};
 
 /// By which a provider knows that a host has started it, and not a person.

@@ -7,7 +7,7 @@
 use anneal_provider::Failure;
 
 use super::{Resource, There};
-use crate::host::digest;
+use crate::digest::digest;
 use crate::kept::ReplaceGuard;
 use crate::value::Value;
 

@@ -8,10 +8,12 @@ use std::collections::BTreeMap;
 use anneal_provider::{CallContext, Failure, FailureClass, Values};
 
 use super::result::NO_STATE_RETURNED;
-use super::{ID, Resource, There};
-use crate::client::{CallError, Outcome};
+use super::{Resource, There};
+use crate::call_error::CallError;
+use crate::client::Outcome;
 use crate::plan::{differences, storable};
 use crate::said::{complaint, is_authentication_error};
+use crate::schema::ID;
 use crate::value::{Type, Value};
 use crate::wire::{ApplyResourceChangeResponse, IdentityAttribute, ResourceIdentityData};
 

@@ -6,7 +6,7 @@ use anneal_provider::{
     AttributeSchema, Kind, Nested, OnChange, PropertySchema, Reference, TypeSchema, When,
 };
 
-use crate::resource::ID;
+use crate::schema::ID;
 use crate::schema::{Attribute, AttributeKind, Members, NestedBlock, Nesting, Schema};
 use crate::value::Type;
 

@@ -9,8 +9,9 @@ use crate::id::{InstanceId, ResourceId, Text, Token};
 use crate::row::{Action, AssignmentRow, EffectRow, InstanceRow, Observed, Role};
 use crate::rules::look::aim_of;
 use crate::rules::settle::{dependency_instances, desired_fingerprint};
-use crate::rules::unmake::{makes_way, needs_name_of};
+use crate::rules::unmake::makes_way;
 use crate::rules::yielding::yields_to;
+use crate::state::displacement::needs_name_of;
 
 impl ApplyContext<'_> {
     pub(super) fn begin_make(

@@ -15,10 +15,10 @@ use crate::author::author;
 use crate::call::Call;
 use crate::cli::{CallLimit, Form};
 use crate::command::serve;
-use crate::encryption_key;
 use crate::exit::{Failure, Outcome};
 use crate::output::{self, Out, text};
 use crate::refusal::failure;
+use crate::{encryption_key, member_error};
 
 /// Makes one.
 #[derive(Debug, Args)]
@@ -213,7 +213,7 @@ impl Restore {
             certificates: !self.revoke_certificates,
         };
         let begun = member::restore_keeping(&self.file, &config, &kept, &author()).await;
-        let begun = begun.map_err(serve::failure)?;
+        let begun = begun.map_err(member_error::failure)?;
         began(call, &self.data_dir, begun, !kept.certificates)
     }
 }
@@ -224,7 +224,12 @@ impl Recover {
         // The others are asked whether they still work.
         config.tls = serve::tls_files(call)?;
         let begun = member::recover(&config, &author()).await;
-        began(call, &self.data_dir, begun.map_err(serve::failure)?, false)
+        began(
+            call,
+            &self.data_dir,
+            begun.map_err(member_error::failure)?,
+            false,
+        )
     }
 }
 
@@ -252,7 +257,7 @@ async fn contents(file: &Path, key: Option<KeySource>) -> Outcome<Contents> {
     let head = backup::inspect(file);
     let head = head.map_err(|error| Failure::refused(format!("{}: {error}", file.display())))?;
     let stack_names = backup::stack_names(file, &head, key.as_ref()).await;
-    let stack_names = stack_names.map_err(serve::failure)?;
+    let stack_names = stack_names.map_err(member_error::failure)?;
     Ok(Contents {
         cluster_id: head.cluster_id,
         last_log_index: head.index,

@@ -7,8 +7,8 @@ use clap::Args;
 
 use super::tfstate;
 use crate::call::Call;
+use crate::cli::Inputs;
 use crate::cli::{CallLimit, Form, Wait};
-use crate::command::change::Inputs;
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::follow::{Change, follow_if_asked};

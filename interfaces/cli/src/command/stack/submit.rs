@@ -7,8 +7,9 @@ use clap::Args;
 
 use super::Named;
 use crate::call::Call;
+use crate::cli::Inputs;
 use crate::cli::{CallLimit, Wait};
-use crate::command::change::{Base, Document, Imports, Inputs, Plan, StackOptions};
+use crate::command::change::{Base, Document, Imports, Plan, StackOptions};
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::follow::{Change, follow_if_asked};

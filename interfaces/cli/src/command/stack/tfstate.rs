@@ -15,8 +15,8 @@ use serde_json::{Map, Value as Json, json};
 
 use super::submit::warn;
 use crate::call::Call;
+use crate::cli::Inputs;
 use crate::cli::{Form, Wait};
-use crate::command::change::Inputs;
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
 use crate::follow::{Change, follow_if_asked};

@@ -1,0 +1,74 @@
+//! Decides whether an error response proves that an object does not exist.
+//!
+//! An object that is reported absent is recreated or forgotten, so a 404 alone is not enough.
+//! Proxies, the root application in front of an API, a missing extension, an unsupported
+//! microversion and Neutron's policy engine all return 404 for objects that exist.
+
+use serde_json::Value;
+
+use crate::cloud::Service;
+
+/// Messages that web frameworks use when no handler matches a request. Nova, Cinder and Glance put
+/// them in the same envelope as a missing object, with no code that tells the two apart.
+const GENERIC_MESSAGES: [&str; 2] = ["The resource could not be found", "Not Found"];
+
+/// Length of a UUID with dashes, in bytes.
+const UUID_BYTES: usize = 36;
+
+/// Whether a 404 body is `service`'s own statement that an object named in `request` is missing.
+///
+/// `request` is the path and body that were sent. A parent's absence counts if the request names
+/// the parent, because OpenStack deletes an object's parts along with the object.
+pub(crate) fn is_proven(service: Service, body: &Value, request: &str) -> bool {
+    not_found_message(service, body)
+        .is_some_and(|message| !is_generic(message) && !names_other_object(message, request))
+}
+
+/// The message inside the envelope that `service` uses for a missing object.
+fn not_found_message(service: Service, body: &Value) -> Option<&str> {
+    match service {
+        Service::Network => {
+            // `HTTPNotFound` means an unknown path, or an object that policy hides from this user.
+            let error = &body["NeutronError"];
+            let is_specific = error["type"].as_str()? != "HTTPNotFound";
+            error["message"].as_str().filter(|_| is_specific)
+        }
+        Service::Compute | Service::Volume => body["itemNotFound"]["message"].as_str(),
+        Service::Image => {
+            let is_envelope = body["code"] == "404 Not Found" && body["title"].is_string();
+            body["message"].as_str().filter(|_| is_envelope)
+        }
+        Service::Identity => {
+            let error = &body["error"];
+            let is_envelope = error["code"] == 404 && error["title"].is_string();
+            error["message"].as_str().filter(|_| is_envelope)
+        }
+        Service::LoadBalancer if body["faultcode"].is_string() => body["faultstring"].as_str(),
+        // Octavia reports a missing parent while it routes the request, in its framework's format.
+        Service::LoadBalancer => body["description"]
+            .as_str()
+            .filter(|message| uuids(message).next().is_some()),
+    }
+}
+
+fn is_generic(message: &str) -> bool {
+    let text = message.split("<br").next().unwrap_or_default();
+    let text = text.trim().trim_end_matches('.');
+    text.is_empty() || GENERIC_MESSAGES.contains(&text)
+}
+
+/// Whether the message is about an object that the request does not mention, such as the
+/// encryption key of a volume.
+fn names_other_object(message: &str, request: &str) -> bool {
+    let request = request.to_ascii_lowercase();
+    let is_requested = |id: &str| request.contains(&id.to_ascii_lowercase());
+    // A key pair is addressed by name, and its message also has the id of its user.
+    let is_key_pair = request.starts_with("os-keypairs/");
+    !is_key_pair && uuids(message).next().is_some() && !uuids(message).any(is_requested)
+}
+
+/// The UUIDs with dashes in a text.
+pub(crate) fn uuids(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| !c.is_ascii_hexdigit() && c != '-')
+        .filter(|word| word.len() == UUID_BYTES && crate::cloud::find::is_uuid(word))
+}

@@ -1,0 +1,143 @@
+//! Compares declared properties with an object that Anneal did not create.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use anneal_provider::value::{as_boolean, as_number, as_text};
+use anneal_provider::{Failure, FailureClass, Values};
+use serde_json::{Value, json};
+
+use crate::cidr::network_of;
+use crate::cloud::exchange::Ask;
+use crate::object::access::{Access, projects};
+use crate::object::row::id;
+use crate::object::{Call, ResourceType};
+
+/// A property whose declared value differs from the object's.
+#[derive(Clone, Debug)]
+pub(crate) struct Mismatch {
+    pub(crate) desired: Value,
+    pub(crate) found: Value,
+}
+
+/// `None` means that the property matches, or that the service does not report it.
+pub(crate) type Compared = Result<Option<Mismatch>, Failure>;
+
+/// Compares one value. `field` selects how differently spelled values are normalised.
+pub(crate) fn mismatch(field: &str, desired: &Value, found: &Value) -> Option<Mismatch> {
+    (!satisfies(field, desired, found)).then(|| Mismatch {
+        desired: desired.clone(),
+        found: found.clone(),
+    })
+}
+
+/// Reports the members of `wanted` that are missing from `present`. Additional members are allowed.
+pub(crate) fn missing(wanted: &BTreeSet<String>, present: &BTreeSet<String>) -> Option<Mismatch> {
+    (!wanted.is_subset(present)).then(|| Mismatch {
+        desired: json!(wanted),
+        found: json!(present),
+    })
+}
+
+/// Turns a name that resolves to nothing into `None`: the flavor or image of a running server may
+/// have been deleted long ago.
+pub(crate) fn if_resolved<T>(resolved: Result<T, Failure>) -> Result<Option<T>, Failure> {
+    match resolved {
+        Err(failure) if failure.class == FailureClass::Permanent => Ok(None),
+        resolved => resolved.map(Some),
+    }
+}
+
+/// Compares a property by the request fields that the type would send for it.
+pub(crate) async fn by_fields<T: ResourceType + ?Sized>(
+    kind: &T,
+    call: &Call<'_>,
+    object: &Value,
+    properties: &Values,
+    name: &str,
+) -> Compared {
+    let Some(declared) = properties.get(name).filter(|value| **value != "") else {
+        return Ok(None);
+    };
+    let only = BTreeSet::from([name.to_owned()]);
+    let body = kind.fields(call, properties, Some(&only)).await?;
+    if body.is_empty() {
+        let found = kind.seen(object, name);
+        return Ok(found.and_then(|found| mismatch(name, declared, &found)));
+    }
+    Ok(body.iter().find_map(|(field, desired)| {
+        if let Some(found) = object.get(field) {
+            return mismatch(field, desired, &kind.object().mark.without(field, found));
+        }
+        // Octavia accepts `pool_id`, and reports `pools: [{id}]`.
+        let parents = object.get(format!("{}s", field.strip_suffix("_id")?))?;
+        let parents = parents.as_array().filter(|parents| !parents.is_empty())?;
+        let is_parent = parents.iter().any(|parent| parent["id"] == *desired);
+        mismatch(field, desired, &parents[0]["id"]).filter(|_| !is_parent)
+    }))
+}
+
+/// Compares the projects that may use a private flavor or volume type.
+pub(crate) async fn by_access(
+    access: &Access,
+    call: &Call<'_>,
+    object: &Value,
+    properties: &Values,
+    name: &str,
+) -> Compared {
+    let wanted = projects(call, properties, name).await?;
+    if wanted.is_empty() || properties.get("is_public") != Some(&Value::Bool(false)) {
+        return Ok(None);
+    }
+    let path = format!("{}/{}/{}", access.path, id(object)?, access.list);
+    let response = call.done(Ask::get(access.service, path)).await?;
+    let key = format!("{}_id", access.project);
+    let entries = response[access.list_key].as_array().into_iter().flatten();
+    let present = entries.filter_map(|entry| as_text(&entry[&key])).collect();
+    Ok(missing(&wanted, &present))
+}
+
+/// Whether a service's value fulfils a declared one. Services add keys to maps, reorder lists, and
+/// report some numbers and booleans as strings.
+pub(crate) fn satisfies(field: &str, desired: &Value, found: &Value) -> bool {
+    match (desired, found) {
+        (Value::Object(desired), found) => desired
+            .iter()
+            .all(|(key, value)| satisfies(key, value, &found[key])),
+        // An empty list lets Neutron choose.
+        (Value::Array(desired), _)
+            if desired.is_empty() && matches!(field, "fixed_ips" | "allocation_pools") =>
+        {
+            true
+        }
+        (Value::Array(desired), found) => {
+            let found = found.as_array().map_or(&[][..], Vec::as_slice);
+            let is_found = |item| found.iter().any(|other| satisfies(field, item, other));
+            desired.len() == found.len() && desired.iter().all(is_found)
+        }
+        (_, Value::Object(_) | Value::Array(_)) => false,
+        (Value::Bool(flag), other) | (other, Value::Bool(flag)) => {
+            as_boolean(other).unwrap_or_default() == *flag
+        }
+        (Value::Number(number), other) | (other, Value::Number(number)) => {
+            let is_empty = other.is_null() || *other == "";
+            number.as_f64() == as_number(other).or(is_empty.then_some(0.0))
+        }
+        (desired, found) => normalised(field, desired) == normalised(field, found),
+    }
+}
+
+fn normalised(field: &str, value: &Value) -> String {
+    let text = value.as_str().unwrap_or_default();
+    match field {
+        "mac_address" | "protocol" => text.to_lowercase(),
+        "remote_ip_prefix" if text.ends_with("/0") => String::new(),
+        "cidr" | "remote_ip_prefix" => network_of(text),
+        // The algorithm and the key, without the comment.
+        "public_key" => text.split_whitespace().take(2).collect(),
+        _ => match text.parse::<IpAddr>() {
+            Ok(address) => address.to_string(),
+            Err(_) => text.to_owned(),
+        },
+    }
+}

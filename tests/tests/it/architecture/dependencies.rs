@@ -1,0 +1,122 @@
+//! Restricts the dependencies between the workspace's crates.
+
+use super::assert_no_violations;
+use super::workspace::{self, Crate};
+
+/// The name of a crate, and the workspace crates that it may depend on.
+type Rule = (&'static str, &'static [&'static str]);
+
+/// Every crate needs a rule. Dev and build dependencies are not restricted.
+const RULES: &[Rule] = &[
+    ("anneal-proto", &[]),
+    ("anneal-seal", &[]),
+    ("anneal-statemachine", &[]),
+    ("anneal-template", &[]),
+    ("anneal-provider", &["anneal-seal"]),
+    ("anneal-openstack", &["anneal-provider"]),
+    ("anneal-terraform", &["anneal-provider"]),
+    ("anneal-client", &["anneal-proto"]),
+    (
+        "anneal-heat",
+        &["anneal-client", "anneal-proto", "anneal-template"],
+    ),
+    ("anneal-ui", &["anneal-proto"]),
+    (
+        "anneal-node",
+        &[
+            "anneal-heat",
+            "anneal-proto",
+            "anneal-provider",
+            "anneal-seal",
+            "anneal-statemachine",
+            "anneal-template",
+            "anneal-ui",
+        ],
+    ),
+    (
+        "anneal",
+        &[
+            "anneal-client",
+            "anneal-node",
+            "anneal-openstack",
+            "anneal-provider",
+            "anneal-template",
+            "anneal-terraform",
+        ],
+    ),
+    (
+        "anneal-tests",
+        &[
+            "anneal",
+            "anneal-client",
+            "anneal-node",
+            "anneal-openstack-stand-in",
+            "anneal-statemachine",
+            "anneal-test-support",
+        ],
+    ),
+    ("anneal-openstack-stand-in", &[]),
+    ("anneal-simulation", &["anneal-statemachine"]),
+    (
+        "anneal-test-features",
+        &[
+            "anneal-node",
+            "anneal-openstack",
+            "anneal-simulation",
+            "anneal-terraform",
+            "anneal-tests",
+        ],
+    ),
+    ("anneal-test-provider", &["anneal-terraform"]),
+    ("anneal-test-support", &[]),
+];
+
+fn violations(crates: &[Crate], rules: &[Rule]) -> Vec<String> {
+    let mut violations = Vec::new();
+    for Crate {
+        name, dependencies, ..
+    } in crates
+    {
+        let Some((_, allowed)) = rules.iter().find(|(subject, _)| subject == name) else {
+            violations.push(format!("{name} has no rule: add the crate to `RULES`"));
+            continue;
+        };
+        for dependency in dependencies {
+            if !allowed.contains(&dependency.as_str()) {
+                violations.push(format!("{name} must not depend on {dependency}"));
+            }
+        }
+    }
+    for (subject, _) in rules {
+        if !crates.iter().any(|member| member.name == *subject) {
+            violations.push(format!(
+                "{subject} is not in the workspace: remove its rule"
+            ));
+        }
+    }
+    violations
+}
+
+#[test]
+fn crates_depend_only_on_allowed_crates() {
+    assert_no_violations(&violations(&workspace::crates(), RULES));
+}
+
+#[test]
+fn forbidden_dependencies_and_missing_or_stale_rules_are_reported() {
+    let member = |name: &str, dependency: &str| Crate {
+        name: name.to_owned(),
+        directory: name.into(),
+        roots: Vec::new(),
+        dependencies: vec![dependency.to_owned()],
+    };
+    let crates = [member("a", "b"), member("b", "c"), member("c", "a")];
+    assert_eq!(
+        violations(&crates, &[("a", &["b"]), ("b", &[]), ("d", &[])]),
+        [
+            "b must not depend on c",
+            "c has no rule: add the crate to `RULES`",
+            "d is not in the workspace: remove its rule",
+        ]
+    );
+}

@@ -1,0 +1,288 @@
+//! Measures three symptoms of unclear wording, for each crate and for all Markdown files together:
+//! doc comments that open with a pronoun, vague words, and house words that have a standard term.
+//!
+//! The word lists are in `wording.txt`. Fix a failure by naming the subject and using the standard
+//! term; a synonym that merely evades the list is no clearer.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use regex::Regex;
+
+use super::assert_no_violations;
+use super::workspace::{self, Crate};
+
+const WORD_LISTS: &str = include_str!("wording.txt");
+
+/// Files from earlier releases, which must stay unchanged.
+const EXCLUDED_DIRECTORY: &str = "tests/released";
+
+const PRONOUN_OPENERS: Limit = Limit {
+    symptom: "pronoun openers",
+    below: 1,
+    per: 100,
+    unit: "doc comments",
+};
+const VAGUE_WORDS: Limit = Limit {
+    symptom: "vague words",
+    below: 20,
+    per: 1_000,
+    unit: "words",
+};
+const HOUSE_WORDS: Limit = Limit {
+    symptom: "house words",
+    below: 1,
+    per: 1_000,
+    unit: "lines",
+};
+
+/// Rates are not meaningful for a group with this many words of prose or fewer.
+const MIN_SAMPLE_WORDS: usize = 500;
+
+/// The number of offending lines that a failure lists for each group and symptom.
+const MAX_LISTED_LINES: usize = 40;
+
+/// The rate of a symptom must stay under `below` occurrences in `per` units.
+struct Limit {
+    symptom: &'static str,
+    below: usize,
+    per: usize,
+    unit: &'static str,
+}
+
+struct Vocabulary {
+    opener: Regex,
+    vague: Regex,
+    house: Regex,
+}
+
+impl Vocabulary {
+    fn parse(lists: &str) -> Self {
+        let compile = |header: &str, before: &str, after: &str| {
+            let patterns: Vec<_> = lists
+                .lines()
+                .skip_while(|line| *line != header)
+                .skip(1)
+                .take_while(|line| !line.starts_with('['))
+                .filter(|line| !line.is_empty() && !line.starts_with('#'))
+                .collect();
+            assert!(!patterns.is_empty(), "the list {header} is empty");
+            Regex::new(&format!("{before}(?:{}){after}", patterns.join("|")))
+                .expect("valid patterns")
+        };
+        Self {
+            opener: compile("[openers]", "^", r"\b"),
+            vague: compile("[vague]", "^", "$"),
+            house: compile("[house]", r"\b", r"\b"),
+        }
+    }
+}
+
+/// The occurrences of a symptom.
+#[derive(Default)]
+struct Tally {
+    occurrences: usize,
+    /// The number of doc comments, words or lines that were examined.
+    sample: usize,
+    offending_lines: Vec<String>,
+}
+
+impl Tally {
+    fn add(&mut self, sample: usize, occurrences: usize, describe_line: impl Fn() -> String) {
+        self.sample += sample;
+        self.occurrences += occurrences;
+        if occurrences > 0 {
+            self.offending_lines.push(describe_line());
+        }
+    }
+
+    fn violation(&self, group: &str, limit: &Limit) -> Option<String> {
+        let Self {
+            occurrences,
+            sample,
+            offending_lines,
+        } = self;
+        let Limit {
+            symptom,
+            below,
+            per,
+            unit,
+        } = limit;
+        if *occurrences == 0 || occurrences * per < below * sample {
+            return None;
+        }
+        let mut report = vec![format!(
+            "{group}: {occurrences} {symptom} in {sample} {unit}; the rate must be under {below} per {per}"
+        )];
+        report.extend(offending_lines.iter().take(MAX_LISTED_LINES).cloned());
+        let unlisted = offending_lines.len().saturating_sub(MAX_LISTED_LINES);
+        if unlisted > 0 {
+            report.push(format!("and {unlisted} more lines"));
+        }
+        Some(report.join("\n    "))
+    }
+}
+
+/// The measurements of a group of files.
+#[derive(Default)]
+struct Measurements {
+    openers: Tally,
+    vague: Tally,
+    house: Tally,
+}
+
+impl Measurements {
+    fn add_file(&mut self, vocabulary: &Vocabulary, path: &Path, contents: &str) {
+        let mut previous_is_doc = false;
+        for (number, line) in (1..).zip(contents.lines().map(str::trim)) {
+            let describe_line = || format!("{}:{number}: {line}", path.display());
+            let prose = if is_markdown(path) {
+                line
+            } else if line.starts_with("//") {
+                line.trim_start_matches(['/', '!', ' '])
+            } else {
+                ""
+            };
+
+            let is_doc = line.starts_with("///") || line.starts_with("//!");
+            if is_doc && !previous_is_doc {
+                let is_pronoun = vocabulary.opener.is_match(prose);
+                self.openers.add(1, is_pronoun.into(), describe_line);
+            }
+            previous_is_doc = is_doc;
+
+            let prose = prose.to_lowercase();
+            let words: Vec<_> = prose
+                .split(|c: char| !c.is_ascii_lowercase() && c != '\'')
+                .filter(|word| !word.is_empty())
+                .collect();
+            let vague = words.iter().filter(|word| vocabulary.vague.is_match(word));
+            self.vague.add(words.len(), vague.count(), describe_line);
+
+            let house = vocabulary.house.find_iter(&split_identifiers(line)).count();
+            self.house.add(1, house, describe_line);
+        }
+    }
+
+    fn violations(&self, group: &str) -> Vec<String> {
+        if self.vague.sample <= MIN_SAMPLE_WORDS {
+            return Vec::new();
+        }
+        let violations = [
+            self.openers.violation(group, &PRONOUN_OPENERS),
+            self.vague.violation(group, &VAGUE_WORDS),
+            self.house.violation(group, &HOUSE_WORDS),
+        ];
+        violations.into_iter().flatten().collect()
+    }
+}
+
+/// Converts `snake_case`, `kebab-case` and `CamelCase` to separate lower-case words.
+fn split_identifiers(line: &str) -> String {
+    let mut words = String::with_capacity(line.len());
+    let mut previous = ' ';
+    for c in line.chars() {
+        if previous.is_ascii_lowercase() && c.is_ascii_uppercase() {
+            words.push(' ');
+        }
+        words.push(if c == '_' || c == '-' {
+            ' '
+        } else {
+            c.to_ascii_lowercase()
+        });
+        previous = c;
+    }
+    words
+}
+
+fn is_markdown(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension == "md")
+}
+
+/// Returns the name of the group in which a file is measured.
+fn group_of<'a>(path: &Path, crates: &'a [Crate]) -> &'a str {
+    if is_markdown(path) {
+        return "Markdown files";
+    }
+    crates
+        .iter()
+        .filter(|member| path.starts_with(&member.directory))
+        .max_by_key(|member| member.directory.components().count())
+        .map_or("files outside the workspace's crates", |member| {
+            &member.name
+        })
+}
+
+#[test]
+fn wording_is_standard_technical_english() {
+    let vocabulary = Vocabulary::parse(WORD_LISTS);
+    let crates = workspace::crates();
+    let mut groups = BTreeMap::<_, Measurements>::new();
+    for path in workspace::files(Path::new(""), &["rs", "proto", "md"]) {
+        if !path.starts_with(EXCLUDED_DIRECTORY) {
+            let group = groups.entry(group_of(&path, &crates)).or_default();
+            group.add_file(&vocabulary, &path, &workspace::read(&path));
+        }
+    }
+    let violations: Vec<_> = groups
+        .iter()
+        .flat_map(|(group, measurements)| measurements.violations(group))
+        .collect();
+    assert_no_violations(&violations);
+}
+
+/// Measures a file with placeholder word lists, so that the examples do not count as violations.
+fn measure(path: &str, lines: &[&str]) -> Measurements {
+    let vocabulary = Vocabulary::parse("[openers]\nFoo\n[vague]\nbar\n# Note.\n[house]\nbaz qux\n");
+    let mut measurements = Measurements::default();
+    measurements.add_file(&vocabulary, Path::new(path), &lines.join("\n"));
+    measurements
+}
+
+#[test]
+fn only_the_first_word_of_a_doc_comment_is_an_opener() {
+    let lines = [
+        "//! Foo runs.",
+        "//! Foo stops.",
+        "// Foo",
+        "/// Food",
+        "",
+        "  /// A Foo",
+    ];
+    let openers = measure("a.rs", &lines).openers;
+    assert_eq!((openers.occurrences, openers.sample), (1, 3));
+    assert_eq!(openers.offending_lines, ["a.rs:1: //! Foo runs."]);
+}
+
+#[test]
+fn vague_words_are_counted_in_comments_and_markdown() {
+    let lines = ["// Bar, bar's barn", "let bar;"];
+    let (rust, markdown) = (measure("a.rs", &lines).vague, measure("a.md", &lines).vague);
+    assert_eq!((rust.occurrences, rust.sample), (1, 3));
+    assert_eq!((markdown.occurrences, markdown.sample), (2, 5));
+}
+
+#[test]
+fn house_words_are_counted_inside_identifiers() {
+    let lines = [
+        "fn is_baz_qux(_: BazQux) {} // baz-qux",
+        "BAZ_QUX",
+        "bazqux baz quxx",
+    ];
+    let house = measure("a.rs", &lines).house;
+    assert_eq!((house.occurrences, house.sample), (4, 3));
+}
+
+#[test]
+fn rate_at_the_limit_fails_and_lists_the_line() {
+    let violations = |total_lines: usize| {
+        let mut lines = vec!["Plain text."; total_lines];
+        lines[1] = "Baz qux.";
+        measure("a.md", &lines).violations("docs")
+    };
+    let report = "docs: 1 house words in 1000 lines; the rate must be under 1 per 1000\n    \
+                  a.md:2: Baz qux.";
+    assert_eq!(violations(1_000), [report]);
+    assert!(violations(1_001).is_empty());
+    assert!(violations(MIN_SAMPLE_WORDS / 2).is_empty());
+}
