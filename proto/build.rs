@@ -17,6 +17,17 @@ const FILES: [&str; 11] = [
     "worker.proto",
 ];
 
+/// Messages with a map or a list of messages, for which prost derives neither `Eq` nor `Hash`.
+/// Released clients rely on both traits.
+const HASHABLE: [&str; 6] = [
+    "CodedMessage",
+    "Deposed",
+    "Event",
+    "ExplainReply",
+    "Problem",
+    "Reason",
+];
+
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     for file in FILES {
         println!("cargo::rerun-if-changed=proto/{file}");
@@ -27,8 +38,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         out.join("anneal.bin"),
         prost::Message::encode_to_vec(&descriptors),
     )?;
-    tonic_prost_build::configure()
+    let mut builder = tonic_prost_build::configure()
         .bytes(".")
-        .compile_fds(descriptors)?;
+        .btree_map("arguments");
+    for message in HASHABLE {
+        builder = builder.message_attribute(format!(".anneal.v1.{message}"), "#[derive(Eq, Hash)]");
+    }
+    builder.compile_fds(descriptors)?;
     Ok(())
 }

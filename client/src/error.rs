@@ -49,6 +49,16 @@ pub struct Attempt {
     pub why: String,
 }
 
+impl Attempt {
+    /// Returns the stable reason that the member gave, such as `no_leader`, or `None` if no member
+    /// responded. The reason is the bracketed suffix of `why`, because this struct cannot gain a field.
+    pub fn reason(&self) -> Option<&str> {
+        let (_, reason) = self.why.strip_suffix(']')?.rsplit_once(" [")?;
+        let is_code = |byte: u8| byte.is_ascii_lowercase() || byte == b'_';
+        reason.bytes().all(is_code).then_some(reason)
+    }
+}
+
 /// The attempts of one call, as one line.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Attempts(pub(crate) Vec<Attempt>);
@@ -200,7 +210,10 @@ fn elsewhere(status: &Status, detail: &v1::ErrorDetail) -> Verdict {
         !never_connected(status)
     };
     Verdict::TryElsewhere {
-        why: reason_of(status),
+        why: match said_by_member {
+            true => format!("{} [{}]", reason_of(status), detail.reason),
+            false => reason_of(status),
+        },
         maybe_done,
         leader: Some(detail.leader_address.clone()).filter(|address| !address.is_empty()),
         silent: false,
@@ -258,7 +271,7 @@ mod tests {
             ..Default::default()
         };
         let expected = Verdict::TryElsewhere {
-            why: "no".into(),
+            why: "no [no_leader]".into(),
             maybe_done: false,
             leader: Some("b:2".into()),
             silent: false,

@@ -32,6 +32,8 @@
 //!
 //! This crate knows the wire alone: nothing of templates, of the state machine or of how a member works.
 
+#![warn(missing_docs)]
+
 mod access;
 mod call;
 mod client;
@@ -52,7 +54,7 @@ mod token;
 mod watch;
 pub mod worker;
 
-pub use anneal_proto::v1;
+pub use anneal_proto::{codes, v1};
 
 pub use client::{Client, ClientBuilder};
 pub use endpoint::{EndpointError, parse_endpoints};

@@ -1,7 +1,9 @@
 //! The wire: client API, engine traffic, peer traffic and the durable log format. No logic.
 //!
-//! Everything here is generated from `proto/proto/*.proto`, where each message is documented. This crate knows
+//! Everything here but [`codes`] is generated from `proto/proto/*.proto`, where each message is documented. This crate knows
 //! nothing of the state machine: whoever needs both converts at its own edge.
+
+pub mod codes;
 
 /// The client API, `anneal.v1`.
 #[allow(

@@ -11,6 +11,7 @@ use crate::digest::Digest;
 use crate::event::{Begun, Event, EventKind};
 use crate::id::{InstanceId, RequestId, ResourceId, Revision, StackId, Text};
 use crate::level::Feature;
+use crate::message::{Message, stored};
 use crate::row::{End, RowKey, RowValue, StackRow};
 use crate::state::State;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -187,17 +188,12 @@ impl<'s> ApplyContext<'s> {
     }
 
     /// Tells what happened to a stack or to the cluster.
-    pub(crate) fn emit(
-        &mut self,
-        stack: Option<StackId>,
-        kind: EventKind,
-        text: impl Into<String>,
-    ) {
+    pub(crate) fn emit(&mut self, stack: Option<StackId>, kind: EventKind, message: Message) {
         let revision = match stack {
             Some(id) => self.state.stack(id).row.revision,
             None => Revision(0),
         };
-        self.push_event(stack, None, None, revision, kind, text.into());
+        self.push_event(stack, None, None, revision, kind, &message);
     }
 
     /// Says of the last event which action begins or ends with it.
@@ -208,12 +204,7 @@ impl<'s> ApplyContext<'s> {
     }
 
     /// Tells what happened to a resource.
-    pub(crate) fn emit_resource(
-        &mut self,
-        id: ResourceId,
-        kind: EventKind,
-        text: impl Into<String>,
-    ) {
+    pub(crate) fn emit_resource(&mut self, id: ResourceId, kind: EventKind, message: Message) {
         let row = &self.state.resource(id).row;
         let (stack, name) = (row.stack, row.name.clone());
         let revision = self.state.stack(stack).row.revision;
@@ -223,17 +214,12 @@ impl<'s> ApplyContext<'s> {
             None,
             revision,
             kind,
-            text.into(),
+            &message,
         );
     }
 
     /// Tells what happened to an instance.
-    pub(crate) fn emit_instance(
-        &mut self,
-        id: InstanceId,
-        kind: EventKind,
-        text: impl Into<String>,
-    ) {
+    pub(crate) fn emit_instance(&mut self, id: InstanceId, kind: EventKind, message: Message) {
         let resource = self.state.instance(id).row.resource;
         let row = &self.state.resource(resource).row;
         let (stack, name) = (row.stack, row.name.clone());
@@ -244,8 +230,14 @@ impl<'s> ApplyContext<'s> {
             Some(id),
             revision,
             kind,
-            text.into(),
+            &message,
         );
+    }
+
+    /// Encodes a message for a row, as the cluster's feature level requires.
+    pub(crate) fn encode(&self, kind: EventKind, message: &Message) -> String {
+        let escapes = self.state.has(Feature::ExternalTextIsEscaped);
+        stored::encode(kind, message, escapes)
     }
 
     fn push_event(
@@ -255,7 +247,7 @@ impl<'s> ApplyContext<'s> {
         instance: Option<InstanceId>,
         revision: Revision,
         kind: EventKind,
-        text: String,
+        message: &Message,
     ) {
         let tells = resource.is_none() && kind.tells_of_action();
         let stack_row = stack.filter(|_| tells).map(|id| &self.state.stack(id).row);
@@ -282,7 +274,7 @@ impl<'s> ApplyContext<'s> {
             begun: begun.map(|(_, _, begun)| begun),
             revision,
             kind,
-            text,
+            text: self.encode(kind, message),
             action,
         });
     }

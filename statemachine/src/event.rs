@@ -3,14 +3,9 @@
 
 use crate::command::StackAction;
 use crate::id::{InstanceId, ResourceId, Revision, StackId, Text};
+use crate::message::{Message, stored};
 use crate::row::End;
 use std::fmt;
-
-/// What the event about an object says that a person has marked; their own words come after it and `: `.
-pub const NOT_WELL: &str = "a person says that it is not well";
-
-/// The same of one that is well though it was marked.
-pub const WELL_AFTER_ALL: &str = "a person says that it is well after all";
 
 /// One thing that happened to a stack.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,11 +30,18 @@ pub struct Event {
     pub revision: Revision,
     /// What kind of thing.
     pub kind: EventKind,
-    /// In words; a provider's own where it gave any.
+    /// The message in its storage encoding. Never show this text: use [`Event::message`].
     pub text: String,
     /// An action of the whole stack begins here (`None`), or has this end. Of a resource that has failed, or waits for
     /// a signal: what was tried.
     pub action: Option<(StackAction, Option<End>)>,
+}
+
+impl Event {
+    /// Decodes the event's message.
+    pub fn message(&self) -> Message {
+        stored::decode(self.kind, &self.text)
+    }
 }
 
 /// The beginning of an action on an instance.

@@ -95,6 +95,9 @@ pub enum Feature {
     IdsAreScoped,
     /// An assignment that would delete a retained instance as part of a chunk is refused.
     ChunksSpareRetained,
+    /// Text from a provider is stored with an escape if it would be decoded as one of Anneal's own
+    /// messages.
+    ExternalTextIsEscaped,
 }
 
 impl Feature {
@@ -136,7 +139,8 @@ impl Feature {
             | Self::NestedResourcesAreMarked
             | Self::ScalingGroupsHaveGaps
             | Self::IdsAreScoped
-            | Self::ChunksSpareRetained => 2,
+            | Self::ChunksSpareRetained
+            | Self::ExternalTextIsEscaped => 2,
         }
     }
 }

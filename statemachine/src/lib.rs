@@ -32,6 +32,7 @@ pub mod event;
 pub mod id;
 pub mod level;
 mod load;
+pub mod message;
 pub mod outcome;
 pub mod row;
 mod rules;

@@ -13,13 +13,13 @@ use crate::state::{State, Tally};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LoadError {
     /// A row's value is of another kind than its key.
-    #[error("row {0:?} has a value of another kind")]
+    #[error("row {0:?} has a value of the wrong type")]
     WrongKind(RowKey),
     /// A row refers to one that is not there.
-    #[error("row {0:?} refers to {1}, which is not there")]
+    #[error("row {0:?} references {1}, which does not exist")]
     Dangling(RowKey, String),
     /// The rows were not all written by one entry: the rules would still change them.
-    #[error("the rows are not at rest: {0:?} would change")]
+    #[error("the rows are inconsistent: loading would change {0:?}")]
     NotAtRest(RowKey),
 }
 

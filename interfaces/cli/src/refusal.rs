@@ -60,6 +60,10 @@ const LISTED: usize = 100;
 /// Errors beside those that came with a refusal. Members say in words alone how many there are beside the first; where fewer came
 /// than could, the same words are those of a template.
 fn unlisted(error: &Error) -> usize {
+    if let Some(last) = error.problems().last().filter(|last| !last.code.is_empty()) {
+        return usize::try_from(last.omitted).unwrap_or(usize::MAX);
+    }
+    // FROZEN: members before 0.2.0 send no codes, and give the count only in this text.
     if error.problems().len() < LISTED {
         return 0;
     }
@@ -73,7 +77,9 @@ fn unlisted(error: &Error) -> usize {
 
 fn unavailable(attempts: &[Attempt]) -> Failure {
     // A new member would begin a cluster of its own.
-    let has_members = attempts.iter().any(|it| it.why.contains("no leader"));
+    let has_members = attempts
+        .iter()
+        .any(|it| matches!(it.reason(), Some("no_leader" | "no_quorum" | "not_leader")));
     let hint = match has_members {
         true => {
             "start the members that do not answer. What one knows by itself: anneal cluster members --local. If half of them or more are gone \
@@ -221,7 +227,7 @@ mod tests {
             },
             Attempt {
                 endpoint: "127.0.0.1:2".into(),
-                why: "no leader".into(),
+                why: "no leader [no_leader]".into(),
             },
         ]));
         assert_eq!(failure.code(), 1);

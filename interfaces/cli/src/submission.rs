@@ -153,6 +153,9 @@ pub(crate) fn problems_of(found: impl IntoIterator<Item = Problem>) -> Vec<v1::P
             message: problem.message,
             suggestion: problem.suggestion.unwrap_or_default(),
             within: problem.within,
+            code: problem.code.to_string(),
+            arguments: problem.arguments,
+            omitted: 0,
         })
         .collect()
 }
@@ -233,6 +236,8 @@ fn given_twice(parameters: &[(String, String)]) -> Vec<v1::Problem> {
     let warning = |name: &String| v1::Problem {
         severity: "warning".into(),
         field: format!("parameters.{name}"),
+        code: anneal_template::ProblemCode::RepeatedParameter.to_string(),
+        arguments: [("name".to_owned(), name.clone())].into(),
         message: format!(
             "it is given more than once, and the last value counts; a list is given as {name}=ONE,OTHER"
         ),
@@ -248,6 +253,7 @@ fn problem_at(source: &str, line: u32, column: u32, message: String) -> v1::Prob
         line,
         column,
         message,
+        code: anneal_template::ProblemCode::InvalidDocument.to_string(),
         ..Default::default()
     }
 }

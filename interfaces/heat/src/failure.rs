@@ -3,6 +3,7 @@
 mod reason;
 
 use anneal_proto::v1::{ErrorDetail, Problem};
+use anneal_template::ProblemCode;
 use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
@@ -154,28 +155,26 @@ fn parameter(problem: &Problem) -> Option<&str> {
 }
 
 fn kind(problem: &Problem) -> &'static str {
-    let message = &*problem.message;
     if problem.field == "heat_template_version" {
         return "InvalidTemplateVersion";
     }
-    match parameter(problem) {
-        Some(_) if message.starts_with("it has no value") => "UserParameterMissing",
-        Some(_) if message.starts_with("it is immutable") => IMMUTABLE,
-        Some(_) if message.starts_with("unknown parameter") => "UnknownUserParameter",
-        None if message.starts_with("unknown parameter") => "UserParameterMissing",
-        _ if reason::is_circle(problem) => "CircularDependencyException",
+    match (ProblemCode::parse(&problem.code), parameter(problem)) {
+        (Some(ProblemCode::MissingParameter), _) | (Some(ProblemCode::UnknownParameter), None) => {
+            "UserParameterMissing"
+        }
+        (Some(ProblemCode::ImmutableParameter), _) => IMMUTABLE,
+        (Some(ProblemCode::UnknownParameter), Some(_)) => "UnknownUserParameter",
+        (Some(ProblemCode::DependencyCycle), _) => "CircularDependencyException",
         _ => "StackValidationFailed",
     }
 }
 
 /// As Heat says it where programs compare, else what was found, with its place.
 fn in_words(problem: &Problem) -> String {
-    let quoted = || problem.message.split('"').nth(1);
-    let parameter = parameter(problem).or_else(quoted).unwrap_or_default();
+    let name = problem.argument("name").unwrap_or_default();
     match kind(problem) {
-        "UserParameterMissing" => format!("The Parameter ({parameter}) was not provided."),
+        "UserParameterMissing" => format!("The Parameter ({name}) was not provided."),
         "UnknownUserParameter" => {
-            let name = problem.message.split('"').nth(1).unwrap_or(parameter);
             format!("The Parameter ({name}) was not defined in template.")
         }
         "InvalidTemplateVersion" => {
@@ -189,7 +188,7 @@ fn in_words(problem: &Problem) -> String {
 
 /// Where something is wrong, through all the templates around it.
 fn place(problem: &Problem) -> String {
-    if reason::is_reference(problem) {
+    if problem.code == ProblemCode::UnknownResource.as_str() {
         return String::new();
     }
     // The resource itself is meant.
@@ -292,6 +291,8 @@ mod tests {
             field: problem.path.clone(),
             message: problem.message.clone(),
             within: problem.within.clone(),
+            code: problem.code.to_string(),
+            arguments: problem.arguments.clone(),
             ..Default::default()
         };
         problems.list.iter().map(wire).collect()
@@ -373,6 +374,63 @@ mod tests {
         assert!(lacking("").contains("Required property size for facade T missing in provider"));
         let declared = "parameters: { size: { type: number } }";
         assert!(lacking(declared).contains("Attribute value for facade T missing in provider"));
+    }
+
+    #[test]
+    fn heat_texts_do_not_depend_on_the_compilers_wording() {
+        let size = |constraint: &str| {
+            format!(
+                "parameters: {{ p: {{ type: number, default: 0, constraints: [{constraint}] }} }}"
+            )
+        };
+        let web = |properties: &str| {
+            format!("resources: {{ web: {{ type: T, properties: {{ {properties} }} }} }}")
+        };
+        let group = |sizes: &str| {
+            format!(
+                "resources: {{ g: {{ type: OS::Heat::AutoScalingGroup, properties: {{ {sizes}, resource: {{ type: T, properties: {{ size: 1 }} }} }} }} }}"
+            )
+        };
+        for (template, expected) in [
+            (
+                size("{ range: { min: 1, max: 512 } }"),
+                "0 is out of range (min: 1, max: 512)",
+            ),
+            (
+                size("{ allowed_values: [1, 2] }"),
+                "0 is not an allowed value [1, 2]",
+            ),
+            (
+                size("{ range: { min: 1 }, description: too (very) small }"),
+                "is invalid: too (very) small",
+            ),
+            (web(""), "Property size not assigned"),
+            (web("size: 1, colour: red"), "Unknown Property colour"),
+            (
+                web("size: { get_attr: [db, value] }"),
+                "The specified reference \"db\"",
+            ),
+            (
+                web("size: { get_attr: [web, value] }"),
+                "Circular Dependency Found: web → web",
+            ),
+            (
+                group("min_size: 2, max_size: 1"),
+                "MinSize can not be greater than MaxSize",
+            ),
+            (
+                group("min_size: 1, max_size: 2, desired_capacity: 3"),
+                "DesiredCapacity must be between MinSize and MaxSize",
+            ),
+        ] {
+            let mut found = problems(
+                &format!("heat_template_version: 2021-04-16\n{template}"),
+                "{}",
+            );
+            found.iter_mut().for_each(|problem| problem.message.clear());
+            let message = Failure::invalid(&found, "").message;
+            assert!(message.contains(expected), "{template}: {message}");
+        }
     }
 
     #[test]

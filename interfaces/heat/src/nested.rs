@@ -76,6 +76,10 @@ impl Stack {
         inner.description.clear();
         inner.cloudformation = false;
         inner.reason = resource_reason(&path, resource);
+        inner.reason_details = match resource.failure.is_empty() {
+            true => resource.reason_details.clone(),
+            false => Vec::new(),
+        };
         Self {
             uid: uids.write(inner.id, mark),
             whole_name: self.whole_name.clone(),

@@ -197,6 +197,7 @@ async fn called(call: &Call, stack: &Stack, own: &str) -> Result<v1::Resource, F
             last_action_status: listed.last_action_status,
             failed: listed.failed,
             failure: listed.failure,
+            failure_detail: listed.failure_detail,
             ..found
         },
     })

@@ -51,7 +51,8 @@ pub(crate) async fn validate(call: Call) -> Answer {
     let problems = reply.into_inner().problems;
     // It is asked which parameters there are: values need not be given yet.
     let is_grave = |problem: &&v1::Problem| {
-        problem.severity != "warning" && !problem.message.starts_with("it has no value")
+        problem.severity != "warning"
+            && problem.code != anneal_template::ProblemCode::MissingParameter.as_str()
     };
     let grave: Vec<v1::Problem> = problems.iter().filter(is_grave).cloned().collect();
     if !grave.is_empty() && ignored.is_empty() {

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use anneal_proto::v1;
+use anneal_proto::{codes, v1};
 use serde_json::Value;
 
 /// What was asked of something, and how that stands: `CREATE`, `COMPLETE`.
@@ -59,33 +59,50 @@ pub(crate) fn stack_reason(state: &State, reason: &str) -> String {
     match &*state.status {
         "IN_PROGRESS" => format!("Stack {action} started"),
         "COMPLETE" => format!("Stack {action} completed successfully"),
-        _ if reason.ends_with("timeout has passed") => "Timed out".to_owned(),
-        _ if reason.ends_with("the stack is paused") => format!("Stack {action} cancelled"),
         _ => format!("Resource {action} failed: {reason}"),
     }
 }
 
+/// As [`stack_reason`], but with Heat's own text if `code` is a timeout or a pause.
+pub(crate) fn coded_stack_reason(state: &State, code: &str, reason: &str) -> String {
+    match code {
+        codes::STACK_TIMED_OUT if state.has_failed() => TIMED_OUT.to_owned(),
+        codes::STACK_PAUSED if state.has_failed() => cancelled(state),
+        _ => stack_reason(state, reason),
+    }
+}
+
+/// Returns the code of the last, most specific part of a reason, or the empty string.
+pub(crate) fn last_code(details: &[v1::CodedMessage]) -> &str {
+    details.last().map_or("", |detail| &detail.code)
+}
+
 /// Why a resource has failed, with its path through nested stacks. `why`: in the cluster's words.
-pub(crate) fn because(path: &str, why: &str) -> String {
-    // How often something was tried is not said.
-    let tried = why
-        .strip_prefix("failed after ")
-        .and_then(|why| why.split_once(": "));
-    let why = tried.map_or(why, |(_, why)| why);
-    match is_restricted(why) {
-        true => why.to_owned(),
+pub(crate) fn because(path: &str, why: &v1::CodedMessage) -> String {
+    match why.code == codes::ACTION_RESTRICTED {
+        true => exception(why).1,
         false => failure(path, why),
     }
 }
 
-/// Whether it was refused to change a resource, which then is as it was.
-fn is_restricted(why: &str) -> bool {
-    why.ends_with("is restricted for resource.")
+/// Returns the exception class and the text with which Heat reports a failure.
+fn exception(failure: &v1::CodedMessage) -> (&'static str, String) {
+    let argument = |name| failure.argument(name).unwrap_or_default();
+    let text = match &*failure.code {
+        codes::WAIT_CONDITION_TIMED_OUT => {
+            return ("WaitConditionTimeout", argument("reason").into());
+        }
+        codes::WAIT_CONDITION_FAILED => return ("WaitConditionFailure", argument("reason").into()),
+        codes::ACTION_RESTRICTED => format!("{} is restricted for resource.", argument("action")),
+        codes::ACTION_ABORTED => format!("{} aborted", argument("action").to_uppercase()),
+        _ => failure.text.clone(),
+    };
+    ("ValueError", text)
 }
 
 /// The state of a resource.
 pub(crate) fn of_resource(resource: &v1::Resource) -> State {
-    if is_restricted(&resource.reason) {
+    if last_code(&resource.reason_details) == codes::ACTION_RESTRICTED {
         let last = if resource.updated_ms > 0 {
             "update"
         } else {
@@ -109,24 +126,17 @@ pub(crate) fn of_resource(resource: &v1::Resource) -> State {
 
 /// Why a resource is in its state, as Heat tells it in the stack with this path: the way to what has failed, and the provider's words.
 pub(crate) fn resource_reason(path: &str, resource: &v1::Resource) -> String {
-    match (&*resource.failed, &*resource.failure) {
-        (_, "") => resource.reason.clone(),
-        ("", said) => said.to_owned(),
-        (name, said) => failure(name.strip_prefix(path).unwrap_or(name), said),
+    match (&*resource.failed, &resource.failure_detail) {
+        (_, None) => or(&resource.failure, &resource.reason).to_owned(),
+        ("", Some(said)) => exception(said).1,
+        (name, Some(said)) => failure(name.strip_prefix(path).unwrap_or(name), said),
     }
 }
 
 /// A failure with the way to it.
-pub(crate) fn failure(name: &str, said: &str) -> String {
+pub(crate) fn failure(name: &str, said: &v1::CodedMessage) -> String {
     let way = name.replace('/', ".resources.");
-    let kinds = [
-        ("Timed out: ", "WaitConditionTimeout"),
-        ("Signalled as failed: ", "WaitConditionFailure"),
-    ];
-    let known = kinds
-        .iter()
-        .find_map(|(begin, kind)| Some((kind, said.strip_prefix(begin)?)));
-    let (kind, said) = known.unwrap_or((&"ValueError", said));
+    let (kind, said) = exception(said);
     format!("{kind}: resources.{way}: {said}")
 }
 
@@ -137,8 +147,6 @@ pub(crate) fn cancelled(state: &State) -> String {
 
 /// What has become of one that took too long.
 pub(crate) const TIMED_OUT: &str = "Timed out";
-/// How the cluster says that.
-pub(crate) const TIMEOUT_HAS_PASSED: &str = "the stack's timeout has passed";
 
 /// `2026-12-17T19:24:13Z`; null for a time that is not known.
 pub(crate) fn time(ms: u64) -> Value {
@@ -194,6 +202,15 @@ pub(crate) fn or<'a>(text: &'a str, other: &'a str) -> &'a str {
 mod tests {
     use super::*;
 
+    /// Builds a message whose text is irrelevant to Heat's answer.
+    fn coded(code: &str, name: &str, value: &str) -> v1::CodedMessage {
+        v1::CodedMessage {
+            code: code.to_owned(),
+            arguments: [(name.to_owned(), value.to_owned())].into(),
+            text: "no room: full".to_owned(),
+        }
+    }
+
     #[test]
     fn parameters_are_text() {
         for (json, text) in [
@@ -210,24 +227,34 @@ mod tests {
     #[test]
     fn a_failure_is_told_with_its_place_and_not_with_how_often_it_was_tried() {
         assert_eq!(
-            because("g/0", "failed after 5 attempts: no room: full"),
+            because("g/0", &coded("external", "text", "no room: full")),
             "ValueError: resources.g.resources.0: no room: full"
         );
         assert_eq!(
-            because("w", "failed after 1 attempt: Timed out: 0 of 1 received"),
+            because(
+                "w",
+                &coded(codes::WAIT_CONDITION_TIMED_OUT, "reason", "0 of 1 received")
+            ),
             "WaitConditionTimeout: resources.w: 0 of 1 received"
         );
         assert_eq!(
-            because("w", "failed after 1 attempt: Signalled as failed: broken"),
+            because(
+                "w",
+                &coded(codes::WAIT_CONDITION_FAILED, "reason", "broken")
+            ),
             "WaitConditionFailure: resources.w: broken"
         );
-        let restricted = "failed after 1 attempt: update is restricted for resource.";
         assert_eq!(
-            because("a", restricted),
+            because("a", &coded(codes::ACTION_ABORTED, "action", "create")),
+            "ValueError: resources.a: CREATE aborted"
+        );
+        let restricted = coded(codes::ACTION_RESTRICTED, "action", "update");
+        assert_eq!(
+            because("a", &restricted),
             "update is restricted for resource."
         );
         let resource = v1::Resource {
-            reason: restricted.to_owned(),
+            reason_details: vec![coded(codes::FAILED, "attempts", "1"), restricted],
             last_action: "update".to_owned(),
             last_action_status: "failed".to_owned(),
             ..Default::default()
@@ -239,12 +266,12 @@ mod tests {
     fn what_ended_a_stack_is_said_in_heats_words() {
         let failed = State::new("update", "failed");
         let cases = [
-            ("the stack is paused", "Stack UPDATE cancelled"),
-            ("the stack's timeout has passed", "Timed out"),
-            ("no room", "Resource UPDATE failed: no room"),
+            (codes::STACK_PAUSED, "Stack UPDATE cancelled"),
+            (codes::STACK_TIMED_OUT, "Timed out"),
+            ("external", "Resource UPDATE failed: no room"),
         ];
-        for (reason, said) in cases {
-            assert_eq!(stack_reason(&failed, reason), said);
+        for (code, said) in cases {
+            assert_eq!(coded_stack_reason(&failed, code, "no room"), said);
         }
     }
 

@@ -2,33 +2,13 @@
 
 import { call } from "./api.js";
 
-/** @typedef {import("./types.js").Difference} Difference */
 /** @typedef {import("./types.js").Resource} Resource */
 
 /** So many are named beside the graph. The list of resources has all. */
 const SOUGHT = 8;
 
-/** JSON without white space, but for that in its texts. */
-const VALUE = String.raw`(?:"(?:[^"\\]|\\.)*"|[^" ])+?`;
-const DIFFERENCE = new RegExp(
-  String.raw` (/\S*): (?:should be (${VALUE}), is (${VALUE})|a hidden value differs)(?=; |$)`,
-  "g",
-);
-
 /** @param {Resource} resource */
 export const hasDrifted = ({ phase, drifted }) => drifted && phase === "settled";
-
-/**
- * The cluster keeps them only as the text of an event, which the reason repeats.
- * @param {Resource} resource
- * @returns {Difference[]}
- */
-export const differencesOf = ({ reason }) =>
-  [...reason.matchAll(DIFFERENCE)].map(([, path, desired = "******", found = "******"]) => ({
-    path,
-    desired,
-    found,
-  }));
 
 /**
  * @param {{namespace: string, name: string}} stack

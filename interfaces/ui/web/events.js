@@ -120,7 +120,7 @@ function row(stack, event, isOwn) {
     event.resource && !isOwn
       ? el("a", { href: toResource(stack, event.resource) }, name(event.resource))
       : null;
-  const text = event.text === "done" ? "" : event.text;
+  const text = event.code === "applied" && !event.arguments.remark ? "" : event.text;
   return el(
     "li",
     { "data-key": keyOf(event), class: `is-${SIGNS[event.kind] ?? "waiting"}` },

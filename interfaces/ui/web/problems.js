@@ -5,9 +5,14 @@ import { name } from "./words.js";
 
 /** @typedef {import("./types.js").Problem} Problem */
 
-const MISSING = /^the file "(.+)" was not supplied$/;
-/** How the command line gives a parameter. */
-const FLAG = /with -p \S+=VALUE/;
+/**
+ * The member's text for a missing parameter names a flag of the CLI, which does not apply here.
+ * @param {Problem} problem
+ */
+const messageOf = (problem) =>
+  problem.code === "missing_parameter"
+    ? "the parameter has no value: set it in its field below or in an environment, or declare a default"
+    : problem.message;
 
 /**
  * @param {Problem[]} problems
@@ -20,7 +25,7 @@ export function problemList(problems, texts) {
     { class: "problems" },
     ...problems.map((it) => {
       const place = it.line > 0 ? `${it.source}:${it.line}:${it.column}` : it.source || it.field;
-      const [, missing] = MISSING.exec(it.message) ?? [];
+      const missing = it.code === "missing_file" ? it.arguments.path : "";
       return el(
         "li",
         { class: `is-${it.severity}` },
@@ -31,7 +36,7 @@ export function problemList(problems, texts) {
               place,
             )
           : name(place),
-        ` ${it.severity === "warning" ? "warning: " : ""}${it.message.replace(FLAG, "in its field below")}${it.suggestion ? `: did you mean ${it.suggestion}?` : ""}`,
+        ` ${it.severity === "warning" ? "warning: " : ""}${messageOf(it)}${it.suggestion ? `: did you mean ${it.suggestion}?` : ""}`,
         it.within ? el("span", { class: "hint" }, ` in ${it.within}`) : null,
         missing ? el("button", { type: "button", click: () => texts.choose(missing) }, "Choose it…") : null,
       );

@@ -2,7 +2,7 @@
 
 import { call, CallError, Code } from "./api.js";
 import { el, put } from "./dom.js";
-import { differencesOf, hasDrifted } from "./drift.js";
+import { hasDrifted } from "./drift.js";
 import { history } from "./events.js";
 import { repeat } from "./live.js";
 import { log } from "./log.js";
@@ -137,7 +137,7 @@ function about(shown, isChecked) {
       ),
     ),
     shown.description ? el("p", {}, shown.description) : null,
-    shown.phase === "settled" && shown.reason && !(isChecked && differencesOf(shown).length > 0)
+    shown.phase === "settled" && shown.reason && !(isChecked && shown.differences.length > 0)
       ? el("p", { class: "why is-on_hold" }, shown.reason)
       : null,
     el(
@@ -162,7 +162,7 @@ function about(shown, isChecked) {
  */
 function sides(shown, checked) {
   // The reason has the first difference only, and what was checked may be healed by now.
-  const differences = !hasDrifted(shown) ? [] : checked.length > 0 ? checked : differencesOf(shown);
+  const differences = !hasDrifted(shown) ? [] : checked.length > 0 ? checked : shown.differences;
   const propertyOf = (/** @type {Difference} */ it) => it.path.split("/")[1];
   const isKnown = shown.phase === "settled" && (!hasDrifted(shown) || differences.length > 0);
   const isGone = hasDrifted(shown) && shown.observed === "absent";

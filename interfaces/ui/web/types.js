@@ -2,7 +2,9 @@
 
 /** @typedef {"waiting"|"ready"|"in_flight"|"settled"|"failed"|"on_hold"|"unwanted"} Phase */
 /** @typedef {Record<Phase, number> & {total: number}} Counts */
-/** @typedef {{severity: string, source: string, line: number, column: number, field: string, message: string, suggestion: string, within: string}} Problem */
+/** @typedef {{severity: string, source: string, line: number, column: number, field: string, message: string, suggestion: string, within: string, code: string, arguments: Record<string, string>}} Problem */
+/** @typedef {{code: string, arguments: Record<string, string>, text: string}} CodedMessage */
+/** @typedef {{messages: CodedMessage[], is_about_stack: boolean, resource: string, replaced_instance: number}} Reason */
 /** @typedef {{name: string, json: string, description: string, sensitive: boolean, hidden: boolean, error: string}} Output */
 /** @typedef {{name: string, json: string, hidden: boolean, given: boolean}} ParameterValue */
 /** @typedef {{on_failure: string, timeout_ms: number, drift: string, observe_interval_ms: number, parallelism: number, protect: boolean}} Options */
@@ -34,7 +36,7 @@
 /** @typedef {{name: string, type: string, folded: boolean, counts: Counts, drifted: number, x: number, y: number}} OverviewNode */
 /** @typedef {{name: string, phase: Phase, node: number}} Notable */
 /** @typedef {{revision: number, nodes: OverviewNode[], edges: {from: number, to: number}[], notable: Notable[]}} Overview */
-/** @typedef {{status: string, reasons: string[], blockers: string[]}} Explanation */
+/** @typedef {{status: string, reasons: string[], reason_details: Reason[], blockers: string[]}} Explanation */
 
 /** @typedef {{name: string, json: string, sensitive: boolean, hidden: boolean}} Attribute */
 /** @typedef {{instance: number, physical_id: string, observed: string, reason: string}} Deposed */
@@ -50,6 +52,7 @@
  * @property {string[]} required_by
  * @property {Attribute[]} attributes
  * @property {Deposed[]} deposed
+ * @property {Difference[]} differences
  * @property {number} instance
  * @property {string} host
  * @property {number} engine
@@ -66,7 +69,7 @@
  * @property {string} properties_json
  */
 
-/** @typedef {{index: number, sequence: number, time_ms: number, namespace: string, stack: string, resource: string, kind: string, text: string, revision: number}} StackEvent */
+/** @typedef {{index: number, sequence: number, time_ms: number, namespace: string, stack: string, resource: string, kind: string, text: string, code: string, arguments: Record<string, string>, revision: number}} StackEvent */
 /** @typedef {{revision: number, time_ms: number, by: string, change: string, rollback_to: number, current: boolean, settled: boolean}} Revision */
 /** @typedef {{property: string, before: string, after: string, unknown: boolean, hidden: boolean}} PropertyChange */
 /** @typedef {{name: string, type: string, action: string, properties: string[], because: string, depends_on_unknown: boolean, changes: PropertyChange[], values_json: string}} PreviewResource */

@@ -39,7 +39,9 @@ export async function explain(stack, overview, signal) {
     if (all.blockers.includes(resource)) continue;
     const own = await explainResource(stack, resource, signal);
     if (!own) continue;
-    all.reasons.splice(all.reasons.length - all.blockers.length, 0, own.reasons[0] ?? "");
+    const first = all.reasons.length - all.blockers.length;
+    all.reasons.splice(first, 0, ...own.reasons.slice(0, 1));
+    all.reason_details.splice(first, 0, ...own.reason_details.slice(0, 1));
     all.blockers.unshift(resource);
   }
   return all;
@@ -86,17 +88,18 @@ export function whyStack(stack, explained, overview) {
     .map((resource, at) => ({
       resource,
       phase: phases.get(resource) ?? (stack.status === "deleting" ? "unwanted" : "waiting"),
-      why: withoutName(explained.reasons[first + at] ?? "", resource),
+      why: withoutName(explained.reason_details[first + at]),
     }))
     .filter((it) => !overview || !follows(overview, it.resource));
   // What only names or counts those that follow says nothing more.
   const isTold = new Set(told.map((it) => it.resource));
-  const isNamed = (/** @type {string} */ part) =>
-    /^\d+ (failed$|drifted)/.test(part) ||
-    part
-      .split(": ")[1]
-      ?.split(", ")
-      .every((it) => isTold.has(it));
+  const isNamed = (/** @type {import("./types.js").CodedMessage} */ part) => {
+    const { names, more } = part.arguments;
+    if (part.code !== "resources_failed" && part.code !== "resources_on_hold")
+      return part.code === "resources_drifted";
+    if (!names) return part.code === "resources_failed";
+    return more === "0" && names.split(", ").every((it) => isTold.has(it));
+  };
   // The members of a group mostly fail alike, and would push everything else out of sight.
   /** @type {Map<string, typeof told>} */
   const alike = new Map();
@@ -104,7 +107,9 @@ export function whyStack(stack, explained, overview) {
     const key = `${it.phase} ${it.why} ${heldUp(overview, it.resource) > 0 ? it.resource : ""}`;
     alike.set(key, [...(alike.get(key) ?? []), it]);
   }
-  const whole = explained.reasons.slice(0, first).filter((reason) => !reason.split("; ").every(isNamed));
+  const whole = explained.reasons
+    .slice(0, first)
+    .filter((_, at) => !explained.reason_details[at].messages.every(isNamed));
   const others = PHASES.filter((phase) => phase !== "settled" && stack.counts[phase] > 0).map((phase) => {
     const named = (overview?.notable ?? []).filter((it) => it.phase === phase && !isTold.has(it.name));
     const left = stack.counts[phase] - told.filter((it) => it.phase === phase).length;
@@ -200,12 +205,8 @@ function heldUp(overview, resource) {
     : [...found].reduce((sum, at) => sum + (at === start ? 0 : nodes[at].counts.waiting), 0);
 }
 
-/**
- * @param {string} reason
- * @param {string} resource
- */
-const withoutName = (reason, resource) =>
-  reason.startsWith(`${resource}: `) ? reason.slice(resource.length + 2) : reason;
+/** @param {import("./types.js").Reason | undefined} reason */
+const withoutName = (reason) => (reason?.messages ?? []).map((it) => it.text).join(": ");
 
 /**
  * From a resource to what it waits for, and on to what that waits for, as far as it goes.
@@ -227,11 +228,11 @@ export async function chain(stack, resource, signal) {
     const why =
       blocker && told.status === "waiting" ? `waits for ${blocker}${rest}` : (told.reasons[0] ?? "");
     // Of a long way the middle is left out, not the cause: the member has followed it further.
-    const last = told.reasons
+    const last = told.reason_details
       .slice(1)
-      .filter((it) => !it.startsWith("what it replaces"))
+      .filter((it) => !it.replaced_instance)
       .at(-1);
-    const far = (blocker && steps.length >= UNABRIDGED && last?.split(": ")[0]) || blocker;
+    const far = (blocker && steps.length >= UNABRIDGED && last?.resource) || blocker;
     const through = far === blocker ? "" : `, and through others for ${far}`;
     steps.push({ name: next, phase: /** @type {Phase} */ (told.status), why: why + through, others });
     next = far;

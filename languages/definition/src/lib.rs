@@ -26,6 +26,7 @@ pub mod nested;
 pub mod order;
 pub mod pattern;
 pub mod problem;
+mod problem_code;
 pub mod provider;
 mod schema;
 mod stack_view;
@@ -48,6 +49,7 @@ pub use input::{Input, PatchInput, RenderError, SourceText, StoredText, WholeTex
 pub use limits::{Allowance, Limits};
 pub use locate::{Locator, Step};
 pub use problem::{Position, Problem, Problems, Severity};
+pub use problem_code::{ProblemCode, ProblemMessage};
 pub use schema::{
     AttributeSchema, BASE64, Catalog, ComesAfter, Constraint, Kind, MapCatalog, Nested,
     PropertySchema, TypeSchema,

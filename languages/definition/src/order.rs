@@ -4,6 +4,7 @@ use crate::definition::{CompiledResource, Definition};
 use crate::graph::Needs;
 use crate::lookup::LookupTable;
 use crate::problem::{Collector, Position, Reported, SourceId};
+use crate::problem_code::ProblemCode;
 
 /// Sorts resources, what is needed first, and those that a condition leaves out last. The order depends on
 /// nothing but the set. `positions`: where each stands in the text.
@@ -118,6 +119,8 @@ pub fn tell_circle(
         source,
         position,
         path,
-        format!("resources need each other in a circle: {shown}"),
+        ProblemCode::DependencyCycle
+            .message(format!("resources need each other in a circle: {shown}"))
+            .with("cycle", shown),
     );
 }

@@ -1,10 +1,12 @@
 //! What is wrong with a text, said so that a person can mend it: where, what, and the nearest word that
 //! would have been right. Knows nothing of templates.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use crate::budget;
+use crate::problem_code::{ProblemCode, ProblemMessage};
 
 /// A place in a source text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -39,6 +41,10 @@ pub struct Problem {
     pub within: String,
     /// What is wrong, without place and suggestion.
     pub message: String,
+    /// The stable class of the problem.
+    pub code: ProblemCode,
+    /// The values that the message mentions, by name.
+    pub arguments: BTreeMap<String, String>,
     /// The nearest known word.
     pub suggestion: Option<String>,
     /// Whether it stops the compilation.
@@ -180,7 +186,7 @@ impl Collector {
         source: SourceId,
         position: Position,
         path: String,
-        message: impl Into<String>,
+        message: impl Into<ProblemMessage>,
     ) -> Reported {
         self.push(
             source,
@@ -198,7 +204,7 @@ impl Collector {
         source: SourceId,
         position: Position,
         path: String,
-        message: impl Into<String>,
+        message: impl Into<ProblemMessage>,
     ) {
         self.push(
             source,
@@ -216,7 +222,7 @@ impl Collector {
         source: SourceId,
         position: Position,
         path: String,
-        message: impl Into<String>,
+        message: impl Into<ProblemMessage>,
         word: &str,
         known: impl Iterator<Item = &'w str>,
     ) -> Reported {
@@ -241,14 +247,15 @@ impl Collector {
         source: SourceId,
         position: Position,
         path: String,
-        message: String,
+        message: ProblemMessage,
         suggestion: Option<String>,
         severity: Severity,
     ) {
-        if let Err(exhausted) = budget::spend_bytes(message.len() + path.len()) {
+        if let Err(exhausted) = budget::spend_bytes(message.text.len() + path.len()) {
             if self.over_budget.is_none() {
                 self.over_budget = Some(Problem {
                     message: exhausted.to_string(),
+                    code: ProblemCode::BudgetExhausted,
                     ..self.place(source, position, truncated(path))
                 });
             }
@@ -262,8 +269,14 @@ impl Collector {
         if !self.has_room() {
             return;
         }
+        let category = match severity {
+            Severity::Error => ProblemCode::for_field(&path),
+            Severity::Warning => ProblemCode::Warning,
+        };
         let problem = Problem {
-            message: truncated(message),
+            message: truncated(message.text),
+            code: message.code.unwrap_or(category),
+            arguments: message.arguments,
             suggestion,
             severity,
             ..self.place(source, position, truncated(path))
@@ -298,6 +311,8 @@ impl Collector {
             source: name.clone(),
             line: position.line,
             column: position.column,
+            code: ProblemCode::for_field(&path),
+            arguments: BTreeMap::new(),
             path,
             within: self.within.clone(),
             message: String::new(),

@@ -1,11 +1,11 @@
 //! Whether a value satisfies its constraints. The same for properties and parameters.
 
+use crate::coercion::{flag_of, number_of, same};
 use anneal_definition::pattern::Pattern;
 use anneal_definition::text_constraint::satisfies;
 use anneal_definition::value::{Value, number_text};
 use anneal_definition::{Constraint, budget};
-
-use crate::coercion::{flag_of, number_of, same};
+use anneal_definition::{ProblemCode, ProblemMessage};
 
 /// A number as it is shown in a message: whole ones without a fraction.
 fn shown_float(value: f64) -> String {
@@ -51,12 +51,50 @@ fn in_words(constraint: &Constraint) -> String {
 }
 
 /// What is wrong with a known value: `does not satisfy range: between 1 and 5`.
-pub(crate) fn misfit(value: &Value, constraint: &Constraint) -> Option<String> {
+///
+/// `shown` formats the value as the message may quote it.
+pub(crate) fn misfit(
+    value: &Value,
+    constraint: &Constraint,
+    shown: impl FnOnce() -> String,
+) -> Option<ProblemMessage> {
     let words = || in_words(constraint);
     match satisfied(value, constraint) {
         Ok(true) => None,
-        Ok(false) => Some(format!("does not satisfy {}", words())),
-        Err(why) => Some(format!("cannot be checked against {}: {why}", words())),
+        Ok(false) => {
+            let shown = shown();
+            let text = format!("{shown} does not satisfy {}", words());
+            let message = ProblemCode::ConstraintViolated.message(text);
+            Some(with_rule(message.with("value", shown), constraint))
+        }
+        Err(why) => {
+            Some(format!("{} cannot be checked against {}: {why}", shown(), words()).into())
+        }
+    }
+}
+
+/// Adds the kind and the operands of a constraint as arguments.
+fn with_rule(message: ProblemMessage, constraint: &Constraint) -> ProblemMessage {
+    match constraint {
+        Constraint::Length { min, max } => message
+            .with("constraint", "length")
+            .with_optional("min", *min)
+            .with_optional("max", *max),
+        Constraint::Range { min, max } => message
+            .with("constraint", "range")
+            .with_optional("min", min.map(shown_float))
+            .with_optional("max", max.map(shown_float)),
+        Constraint::Modulo { .. } => message.with("constraint", "modulo"),
+        Constraint::AllowedValues(values) => {
+            let values: Vec<String> = values.iter().map(ToString::to_string).collect();
+            message
+                .with("constraint", "allowed_values")
+                .with("allowed", values.join(", "))
+        }
+        Constraint::AllowedPattern(pattern) => message
+            .with("constraint", "allowed_pattern")
+            .with("pattern", pattern),
+        Constraint::Custom(_) => message.with("constraint", "custom_constraint"),
     }
 }
 

@@ -11,13 +11,14 @@ use serde_json::{Map, Value as Json};
 use crate::coercion::number_of;
 use crate::constraint;
 use crate::place::Step;
+use anneal_definition::{ProblemCode, ProblemMessage};
 
 /// One way in which a value does not fit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Misfit {
     /// From the property's value to the spot.
     pub(crate) path: Vec<PathStep>,
-    pub(crate) message: String,
+    pub(crate) message: ProblemMessage,
     /// A key that is not known, and the ones that are.
     pub(crate) unknown: Option<(String, Vec<String>)>,
 }
@@ -52,10 +53,10 @@ const SHOWN_CHARACTERS: usize = 40;
 const MISFITS_KEPT: usize = 10_000;
 
 impl Fitting {
-    fn misfit(&mut self, message: String) {
+    fn misfit(&mut self, message: impl Into<ProblemMessage>) {
         self.misfits.push(Misfit {
             path: self.path.clone(),
-            message,
+            message: message.into(),
             unknown: None,
         });
     }
@@ -81,8 +82,8 @@ impl Fitting {
             (_, _, None) => value,
         };
         for constraint in &schema.constraints {
-            if let Some(misfit) = constraint::misfit(&value, constraint) {
-                self.misfit(format!("{} {misfit}", shown(&value, secret)));
+            if let Some(misfit) = constraint::misfit(&value, constraint, || shown(&value, secret)) {
+                self.misfit(misfit);
             }
         }
         value.marked(schema.secret)
@@ -101,7 +102,8 @@ impl Fitting {
         if kinds.contains(&Kind::String) && matches!(value, Value::Number(_)) {
             message.push_str("; quote it");
         }
-        self.misfit(message);
+        let message = ProblemCode::WrongType.message(message);
+        self.misfit(message.with("value", shown(&value, secret)));
         None
     }
 
@@ -164,6 +166,7 @@ impl Fitting {
             }
             None => {
                 let message = format!("{key:?} is not known here");
+                let message = ProblemCode::UnknownName.message(message).with("name", &key);
                 let known = schemas.keys().cloned().collect();
                 self.misfits.push(Misfit {
                     path: self.path.clone(),
@@ -289,7 +292,7 @@ fn fit_properties(evaluated: &mut Evaluated, schema: &TypeSchema) -> Result<(), 
             }
             return Err(EvaluateError::Value {
                 path: pointer,
-                message: misfit.message,
+                message: misfit.message.text,
             });
         }
         fitted.insert(name, value.to_json());
@@ -308,7 +311,7 @@ mod tests {
         let mut fitting = Fitting::default();
         let value = fitting.fit(Value::from_json(&value), schema, false);
         match fitting.misfits.first() {
-            Some(misfit) => Err(misfit.message.clone()),
+            Some(misfit) => Err(misfit.message.text.clone()),
             None => Ok(value.to_json()),
         }
     }

@@ -62,6 +62,7 @@ pub use anneal_definition::{
     SourceText, StackView, Step, StoredText, TypeSchema, WholeText, text_constraints,
 };
 
+pub use anneal_definition::{ProblemCode, ProblemMessage};
 pub use compile::nested::{Through, bring_heard, longest_pause_ms, nests, note_group, refusing};
 pub use compile::provider::bring_provider_secrets;
 pub use compile::{compile, compile_update, inside};

@@ -6,6 +6,7 @@ use anneal_definition::value::{Entries, Value};
 use serde_json::{Map, Value as Json};
 
 use crate::tree::{NodeKind, NodeRef};
+use anneal_definition::{ProblemCode, ProblemMessage};
 
 /// Where a reader of a section tells its problems.
 pub(crate) struct Reporter<'c> {
@@ -18,7 +19,7 @@ impl Reporter<'_> {
         &mut self,
         node: NodeRef<'_>,
         path: impl Into<String>,
-        message: impl Into<String>,
+        message: impl Into<ProblemMessage>,
     ) -> Reported {
         self.collector
             .error(self.source, node.position(), path.into(), message)
@@ -28,7 +29,7 @@ impl Reporter<'_> {
         &mut self,
         node: NodeRef<'_>,
         path: impl Into<String>,
-        message: impl Into<String>,
+        message: impl Into<ProblemMessage>,
     ) {
         self.collector
             .warning(self.source, node.position(), path.into(), message);
@@ -43,7 +44,22 @@ impl Reporter<'_> {
         word: &str,
         known: impl Iterator<Item = &'w str>,
     ) -> Reported {
-        let message = format!("unknown {what} {word:?}");
+        self.unknown_as(ProblemCode::UnknownName, node, path, what, word, known)
+    }
+
+    /// As [`Self::unknown`], with a specific code.
+    pub(crate) fn unknown_as<'w>(
+        &mut self,
+        code: ProblemCode,
+        node: NodeRef<'_>,
+        path: impl Into<String>,
+        what: &str,
+        word: &str,
+        known: impl Iterator<Item = &'w str>,
+    ) -> Reported {
+        let message = code
+            .message(format!("unknown {what} {word:?}"))
+            .with("name", word);
         self.collector.unknown_word(
             self.source,
             node.position(),

@@ -42,7 +42,7 @@ pub(crate) fn refused(refused: Refused) -> Status {
         Refused::Invalid(invalid) => {
             let detail = v1::ErrorDetail {
                 reason: "invalid_template".to_owned(),
-                problems: listed(invalid.problems),
+                problems: listed(invalid.problems, invalid.total),
                 ..Default::default()
             };
             with_detail(Code::InvalidArgument, &message, &detail)
@@ -68,15 +68,20 @@ pub(crate) fn refused(refused: Refused) -> Status {
 }
 
 /// The first problems, as many as fit.
-fn listed(problems: Vec<v1::Problem>) -> Vec<v1::Problem> {
+fn listed(problems: Vec<v1::Problem>, total: usize) -> Vec<v1::Problem> {
     let mut bytes = 0;
-    problems
+    let mut listed: Vec<v1::Problem> = problems
         .into_iter()
         .take_while(|problem| {
             bytes += problem.encoded_len();
             bytes <= PROBLEMS_BYTES
         })
-        .collect()
+        .collect();
+    let omitted = total.saturating_sub(listed.len());
+    if let Some(last) = listed.last_mut() {
+        last.omitted = omitted as u64;
+    }
+    listed
 }
 
 /// A deterministic "no".
@@ -116,6 +121,11 @@ fn rejected(rejection: &Rejection) -> Status {
             Rejection::BaseMoved { current } => current.0,
             _ => 0,
         },
+        arguments: rejection
+            .arguments()
+            .into_iter()
+            .map(|(name, value)| (name.to_owned(), value))
+            .collect(),
         ..Default::default()
     };
     with_detail(code, &rejection.to_string(), &detail)
@@ -190,7 +200,9 @@ mod tests {
         };
         let status = refused(invalid.into());
         assert!(status.details().len() < PROBLEMS_BYTES + 1024);
-        assert!(detail(&status).problems.len() > 100);
+        let listed = detail(&status).problems;
+        assert!(listed.len() > 100);
+        assert_eq!(listed.len() as u64 + listed.last().unwrap().omitted, 1000);
         assert!(status.message().ends_with("(and 999 more)"));
     }
 }

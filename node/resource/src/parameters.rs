@@ -2,16 +2,16 @@
 
 use std::io;
 
+use anneal_definition::{ParameterValue, ParameterValues};
 use anneal_proto::stored::v1 as proto;
 use anneal_store::codec::read_whole;
-use anneal_definition as template;
 
 /// Reads stored parameter values.
-pub fn read_parameters(bytes: &[u8]) -> io::Result<template::ParameterValues> {
+pub fn read_parameters(bytes: &[u8]) -> io::Result<ParameterValues> {
     let stored: proto::Parameters = read_whole(bytes)?;
-    let mut values = template::ParameterValues::new();
+    let mut values = ParameterValues::new();
     for parameter in stored.values {
-        let value = template::ParameterValue {
+        let value = ParameterValue {
             value: serde_json::from_str(&parameter.json)?,
             hidden: parameter.hidden,
             given: parameter.given,

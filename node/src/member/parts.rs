@@ -5,13 +5,13 @@
 use std::sync::Arc;
 
 use anneal_api::{access::sessions::Sessions, service};
+use anneal_definition::Frontend;
 use anneal_planner::{
     machine::Machine,
     preview::replaced_along,
     submit::{Compiler, Pool},
     submitter::Submitter,
 };
-use anneal_definition::Frontend;
 use anneal_provider::Registry;
 use anneal_runtime::{
     dispatch::Revise,
@@ -80,6 +80,7 @@ pub(super) async fn start(
 fn runtime_context(context: &Context) -> engine::Context {
     let config = &context.config;
     engine::Context {
+        evaluator: context.frontend.clone(),
         replica: context.replica.clone(),
         providers: context.providers.clone(),
         host: context.host.clone(),
@@ -99,6 +100,7 @@ fn runtime_context(context: &Context) -> engine::Context {
 
 fn api_context(context: &Context) -> service::Context {
     service::Context {
+        frontend: Arc::clone(&context.frontend),
         replica: context.replica.clone(),
         providers: context.providers.clone(),
         data_dir: context.config.data_dir.clone(),

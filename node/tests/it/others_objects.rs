@@ -144,7 +144,7 @@ async fn what_is_imported_is_managed_from_then_on() {
     assert!(
         refused
             .to_string()
-            .contains("has an object already: thing-there"),
+            .contains("already has an object: thing-there"),
         "{refused}"
     );
     let header = SubmitHeader {

@@ -110,11 +110,11 @@ async fn what_waits_for_its_turn_says_so_and_not_that_it_wants_an_engine() {
     let why = eventually_async("one resource is running", async || {
         let why = world.client.explain(&web(), None, Read::default()).await;
         let why = why.unwrap().reasons.join("\n");
-        why.contains("runs on engine").then_some(why)
+        why.contains("in progress on engine").then_some(why)
     })
     .await;
     assert!(
-        why.contains("ready, waits for its turn: the stack's parallelism is 1"),
+        why.contains("ready, waiting for a free slot: the stack's parallelism is 1"),
         "{why}"
     );
 }

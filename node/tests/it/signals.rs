@@ -62,7 +62,7 @@ async fn what_waits_goes_on_with_the_signals_of_whoever_has_the_token() {
     assert_eq!(waits.phase, "waiting");
     assert_eq!(last_action(&waits), ("create", "in_progress"));
     assert!(
-        waits.reason.starts_with("waits for a signal, for"),
+        waits.reason.starts_with("waiting for a signal, for"),
         "{}",
         waits.reason
     );
@@ -210,7 +210,9 @@ async fn a_resource_waits_at_its_hooks_and_what_is_restricted_stays_as_it_is() {
     world.client.submit(&restricted).await.unwrap();
     let failed = until(&world, "a", |it| it.phase == "failed").await;
     assert!(
-        failed.reason.contains("update is restricted for resource."),
+        failed
+            .reason
+            .contains("update is forbidden by restricted_actions"),
         "{}",
         failed.reason
     );

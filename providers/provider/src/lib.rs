@@ -3,6 +3,8 @@
 //! A provider is the adapter to one kind of outside world. This crate knows nothing about stacks, Raft or
 //! templates: it is given plain values and a call's surroundings, and answers what it did or found.
 
+#![warn(missing_docs)]
+
 mod call;
 mod command;
 mod companion;
@@ -76,3 +78,7 @@ pub use signal_token::{
     METADATA_PATH, SIGNAL_PATH, signal_token, signalled_instance, token_digest,
 };
 pub use simple::{Objects, SimpleProvider};
+
+/// The phrase that built-in providers put into the message of a failure caused by a timeout.
+/// Failures have no field for their cause, so the member derives the code `read_timed_out` from this.
+pub const TIMED_OUT: &str = "timed out";

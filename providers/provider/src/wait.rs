@@ -36,7 +36,7 @@ pub(crate) fn ended(ctx: &CallContext) -> Result<(), Failure> {
     } else if ctx.lease.borrow().has_passed() {
         nothing_done(FailureClass::Aborted, "the engine's lease ended")
     } else if ctx.not_after.has_passed() {
-        nothing_done(FailureClass::Transient, "timed out")
+        nothing_done(FailureClass::Transient, crate::TIMED_OUT)
     } else {
         Ok(())
     }

@@ -78,7 +78,7 @@ class Cluster:
             try:
                 return self.ask(_SUBMIT, _inquiry(chunks[0]))
             except ClusterError as rejection:
-                if _reason(rejection.__cause__) != "stage_incomplete":
+                if rejection.reason != "stage_incomplete":
                     raise lost from None
         # Parts of the change are in the log, so the lost leader had finished compiling it.
         return self._try_once(lambda channel: self._stream(channel, _SUBMIT, chunks), is_forwarded=True)
@@ -135,7 +135,7 @@ class Cluster:
             try:
                 return send(channel)
             except grpc.RpcError as error:
-                is_broken = error.code() in _LOST and not _reason(error)
+                is_broken = error.code() in _LOST and not _detail(error).reason
                 if (is_broken and compiles) or "anneal-leader-lost" in _trailers(error):
                     raise _MemberLostError(
                         f"a member was lost while it compiled this submission ({error.details()}). The submission may have crashed the "
@@ -154,7 +154,8 @@ class Cluster:
             except grpc.RpcError as error:
                 passes = error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
                 if not passes or time.monotonic() > until:
-                    raise ClusterError(f"{self._asked()}{error.details() or error.code().name}" if passes else error.details()) from error
+                    message = f"{self._asked()}{error.details() or error.code().name}" if passes else error.details()
+                    raise _cluster_error(message, error) from error
                 self.go_elsewhere()
                 time.sleep(_BETWEEN)
 
@@ -164,9 +165,18 @@ def _trailers(error: BaseException | None) -> dict[str, Any]:
     return dict(trailers or ())
 
 
-def _reason(error: BaseException | None) -> str:
-    """Return the reason code of a member's error, or the empty string for an error of the transport."""
-    return str(api.ErrorDetail.FromString(_trailers(error).get("grpc-status-details-bin", b"")).reason)
+def _detail(error: BaseException | None) -> Any:
+    """Return the detail of a member's error. The detail of a transport error is empty."""
+    return api.ErrorDetail.FromString(_trailers(error).get("grpc-status-details-bin", b""))
+
+
+def _cluster_error(message: str, error: grpc.RpcError) -> ClusterError:
+    """Build an error with the codes that the member sent."""
+    detail = _detail(error)
+    built = ClusterError(message)
+    built.reason = detail.reason
+    built.problem_codes = tuple(problem.code for problem in detail.problems)
+    return built
 
 
 def _inquiry(first: Any) -> Any:

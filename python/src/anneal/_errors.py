@@ -10,6 +10,12 @@ class AnnealError(Exception):
 class ClusterError(AnnealError):
     """The cluster has refused something, or does not answer."""
 
+    reason: str = ""
+    """The stable code of the error, such as `stack_not_found`. Empty if no member responded."""
+
+    problem_codes: tuple[str, ...] = ()
+    """The codes of the template's problems, if `reason` is `invalid_template`."""
+
 
 class StepFailed(AnnealError):
     """A step of a flow has failed. Its own exception, if it was raised in this process, is the cause."""

@@ -125,7 +125,7 @@ class Flow:
             template = self._declared()
             self._earlier = self._not_undone() | (template.get("resources") or {})
         except ClusterError as error:
-            if "there is no stack" in str(error):
+            if error.reason == "stack_not_found":
                 return None
             raise
         return str(template.get("description", ""))
@@ -154,7 +154,7 @@ class Flow:
             try:
                 resources = self._declared(revision).get("resources") or {}
             except ClusterError as error:
-                if "is not kept any more" not in str(error):
+                if error.reason != "revision_gone":
                     raise
                 # An earlier one that was settled may be.
                 continue
@@ -201,7 +201,7 @@ class Flow:
         try:
             return self._ask_for(_CREATE)
         except ClusterError as error:
-            if "exists" not in str(error):
+            if error.reason != "stack_exists":
                 raise self._explained(error) from None
         self._claim()
         try:
@@ -239,7 +239,9 @@ class Flow:
             USED.pop((self.cluster, self.name), None)
 
     def _explained(self, error: ClusterError) -> ClusterError:
-        if not self._works and "unknown resource type" in str(error):
+        # Members before 0.2.0 send problems without codes.
+        is_old = "" in error.problem_codes and "unknown resource type" in str(error)
+        if not self._works and ("unknown_resource_type" in error.problem_codes or is_old):
             return ClusterError(f"no worker has told the cluster of these steps yet: `python -m anneal worker MODULE`. ({error})")
         return error
 
@@ -307,7 +309,7 @@ class Flow:
         try:
             self._begun = cluster.ask("/anneal.v1.Stacks/Delete", request).index
         except ClusterError as error:
-            if "there is no stack" in str(error):
+            if error.reason == "stack_not_found":
                 return
             raise
         until = time.monotonic() + timeout if timeout is not None else float("inf")
@@ -316,7 +318,7 @@ class Flow:
             try:
                 stack = cluster.ask("/anneal.v1.Stacks/Show", reference)
             except ClusterError as error:
-                if "there is no stack" in str(error):
+                if error.reason == "stack_not_found":
                     return
                 raise
             if stack.status == "failed" or stack.stuck or stack.counts.failed:
@@ -452,11 +454,24 @@ def _in_pieces(header: Any, texts: list[Any]) -> list[Any]:
     return [api.SubmitChunk(header=header), *[api.SubmitChunk(text=text) for text in texts], api.SubmitChunk(end=end)]
 
 
+def _remark(event: Any) -> str | None:
+    """Return the remark of an event that only reports success, which may be empty. Return None for any other event."""
+    if event.code == "applied" or (event.code == "instance_deleted" and "remark" not in event.arguments):
+        return str(event.arguments.get("remark", ""))
+    # Members before 0.2.0 send no codes, so their text is compared instead.
+    if not event.code and event.text in ("done", "deleted"):
+        return ""
+    if not event.code and event.text.startswith("done; "):
+        return str(event.text.removeprefix("done; "))
+    return None
+
+
 def _tell(event: Any, heard: set[str]) -> None:
     if event.resource and event.kind in _SHOWN:
-        text = event.text.removeprefix("done; ")
+        remark = _remark(event)
+        text = event.text if remark is None else remark
         # What a step has said on the way was shown when it did.
-        is_known = text in ("", "done", "deleted") or (text != event.text and event.resource in heard)
+        is_known = not text or (remark is not None and event.resource in heard)
         text = "" if is_known else f": {text}"
         said = "".join(letter if letter.isprintable() else " " for letter in f"{event.resource}  {_SHOWN[event.kind]}{text}")
         print(said, file=sys.stderr)

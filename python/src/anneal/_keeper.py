@@ -5,12 +5,15 @@
 
 import contextlib
 import fcntl
+import re
 import subprocess
 import sys
 import threading
 from pathlib import Path
 
 LISTEN = "127.0.0.1:0"
+# The first HOST:PORT in the line that a member prints when it is ready.
+ADDRESS = re.compile(r"(?:\[[0-9a-fA-F:]+\]|[\w.-]+):\d+")
 
 
 def start(command: list[str], address: str, log: Path) -> tuple["subprocess.Popen[bytes]", str]:
@@ -18,7 +21,8 @@ def start(command: list[str], address: str, log: Path) -> tuple["subprocess.Pope
     with log.open("ab") as to:
         member = subprocess.Popen([*command, "--listen", address], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=to)  # noqa: S603
     said = member.stdout.readline().decode() if member.stdout else ""
-    return member, said.split(" on ", 1)[1].split(",", 1)[0].strip() if " on " in said else ""
+    found = ADDRESS.search(said)
+    return member, found[0] if found else ""
 
 
 def main() -> None:

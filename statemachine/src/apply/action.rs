@@ -6,6 +6,7 @@ use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{RequestId, StackId, Text};
 use crate::level::Feature;
+use crate::message::Message;
 use crate::row::{End, GoneRow, LastAction, RowKey, RowValue, Snapshot, Stop};
 use crate::state::Stack;
 
@@ -32,10 +33,10 @@ impl ApplyContext<'_> {
     }
 
     /// A failure or the timeout stops the stack. Its action has failed from here on, also while what runs comes to its end.
-    pub(crate) fn stop_stack(&mut self, id: StackId, stop: Stop, text: impl Into<String>) {
+    pub(crate) fn stop_stack(&mut self, id: StackId, stop: Stop, message: Message) {
         self.edit_stack(id).stop = Some(stop);
         self.fail_action(id);
-        self.emit(Some(id), EventKind::Halted, text);
+        self.emit(Some(id), EventKind::Halted, message);
     }
 
     /// Nothing can make a success of the action any more. A check ends when it says so.
@@ -73,7 +74,7 @@ impl ApplyContext<'_> {
         }
         if is_open && is_stuck(stack) {
             self.end_action(id, End::Failed);
-            self.emit(Some(id), EventKind::Stuck, "nothing of it can go on");
+            self.emit(Some(id), EventKind::Stuck, Message::Stuck);
         }
         false
     }
@@ -85,7 +86,7 @@ impl ApplyContext<'_> {
         if !is_busy {
             self.begin_action(id, StackAction::Check);
         }
-        self.emit(Some(id), EventKind::Checking, "its objects are looked at");
+        self.emit(Some(id), EventKind::Checking, Message::CheckStarted);
         is_busy
     }
 
@@ -105,8 +106,10 @@ impl ApplyContext<'_> {
             self.begin_action(id, StackAction::Check);
         }
         self.end_action(id, found.as_ref().map_or(End::Complete, |_| End::Failed));
-        let text = found.as_deref().unwrap_or("all is as it should be");
-        self.emit(Some(id), EventKind::Checked, text);
+        let message = found
+            .as_ref()
+            .map_or(Message::CheckPassed, Message::external);
+        self.emit(Some(id), EventKind::Checked, message);
         false
     }
 
@@ -119,11 +122,7 @@ impl ApplyContext<'_> {
             self.begin_action(id, StackAction::Snapshot);
             self.end_action(id, End::Complete);
         }
-        self.emit(
-            Some(id),
-            EventKind::SnapshotTaken,
-            "what it declares is kept",
-        );
+        self.emit(Some(id), EventKind::SnapshotTaken, Message::SnapshotTaken);
         if !is_over {
             self.tell_action(None);
         }

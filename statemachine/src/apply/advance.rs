@@ -4,6 +4,7 @@ use crate::command::{Import, items_with};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{RequestId, Revision, StackId, Text};
+use crate::message::Message;
 use crate::outcome::Outcome;
 use crate::row::{End, Pending};
 
@@ -157,7 +158,7 @@ impl ApplyContext<'_> {
                     self.edit_stack(id).deadline = None;
                 }
                 if !was || completes {
-                    self.emit(Some(id), EventKind::Converged, "all is as declared");
+                    self.emit(Some(id), EventKind::Converged, Message::Converged);
                     if !completes {
                         // It was mended, or worked out anew: nobody had asked for that.
                         self.tell_action(None);
@@ -178,7 +179,7 @@ impl ApplyContext<'_> {
     fn remove_stack(&mut self, id: StackId) {
         self.end_action(id, End::Complete);
         self.remember_gone(id);
-        self.emit(Some(id), EventKind::Deleted, "the stack is gone");
+        self.emit(Some(id), EventKind::Deleted, Message::StackDeleted);
         self.edit_stack(id);
         let stack = self.state.stacks.remove(&id).expect("the stack exists");
         if stack.row.named

@@ -8,12 +8,10 @@ use crate::command::{Change, ChangeStack, Difference};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{Revision, StackId, Text};
+use crate::message::Message;
 use crate::outcome::{Outcome, Rejection, StackAnswer};
 use crate::row::{End, Pending};
 use crate::state::Tally;
-
-/// What is said of a stack that is paused or cancelled.
-const NOTHING_STARTS: &str = "nothing new starts";
 
 /// How a revision came about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,7 +140,7 @@ impl ApplyContext<'_> {
         if self.state.stack(id).converged {
             self.end_action(id, End::Complete);
         }
-        self.emit(Some(id), EventKind::Unchanged, "declared again, unchanged");
+        self.emit(Some(id), EventKind::Unchanged, Message::Unchanged);
         self.give_up_marked(id);
         self.clear_failures(id);
         self.arm_all_hooks(id);
@@ -205,11 +203,11 @@ impl ApplyContext<'_> {
             after: None,
         });
         self.state.queues.insert(id);
-        let text = match leaves {
-            true => "everything is to be forgotten, and stays where it is",
-            false => "everything is to go",
+        let message = match leaves {
+            true => Message::Abandoning,
+            false => Message::Deleting,
         };
-        self.emit(Some(id), EventKind::Deleting, text);
+        self.emit(Some(id), EventKind::Deleting, message);
         self.work_off(id, self.items_per_entry());
         Ok(false)
     }
@@ -219,7 +217,7 @@ impl ApplyContext<'_> {
         let unchanged = std::mem::replace(&mut row.paused, true);
         self.hold_timeout(id);
         if !unchanged {
-            self.emit(Some(id), EventKind::Paused, NOTHING_STARTS);
+            self.emit(Some(id), EventKind::Paused, Message::ActionsStopped);
         }
         unchanged
     }
@@ -233,7 +231,7 @@ impl ApplyContext<'_> {
         self.hold_timeout(id);
         self.fail_action(id);
         if !unchanged {
-            self.emit(Some(id), EventKind::Cancelled, NOTHING_STARTS);
+            self.emit(Some(id), EventKind::Cancelled, Message::ActionsStopped);
         }
         unchanged
     }
@@ -246,7 +244,7 @@ impl ApplyContext<'_> {
         self.resume_timeout(id);
         self.take_up_action(id);
         if !unchanged {
-            self.emit(Some(id), EventKind::Resumed, "it goes on");
+            self.emit(Some(id), EventKind::Resumed, Message::Resumed);
         }
         unchanged
     }

@@ -5,6 +5,7 @@ use crate::command::RegisterEngine;
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{EngineRef, InstanceId, Text};
+use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
 use crate::row::{EngineRow, LeaseState};
 use crate::state::Engine;
@@ -36,10 +37,11 @@ impl ApplyContext<'_> {
                 false => LeaseState::Live,
             },
         };
-        let text = format!("engine of member {member} on host {}", row.host);
+        let host = row.host.clone();
+        let message = Message::EngineRegistered { member, host };
         self.state.engines.insert(member, Engine::new(row));
         self.touch_engine(member);
-        self.emit(None, EventKind::EngineRegistered, text);
+        self.emit(None, EventKind::EngineRegistered, message);
         Outcome::Registered(EngineRef {
             member,
             incarnation: self.index,
@@ -52,7 +54,12 @@ impl ApplyContext<'_> {
         }
         self.lose_all(engine.member);
         self.set_lease(engine.member, LeaseState::Expired);
-        self.emit(None, EventKind::EngineExpired, format!("engine {engine}"));
+        let engine = engine.to_string().into();
+        self.emit(
+            None,
+            EventKind::EngineExpired,
+            Message::EngineExpired { engine },
+        );
         Outcome::Taken
     }
 
@@ -61,7 +68,12 @@ impl ApplyContext<'_> {
             return Outcome::Rejected(Rejection::EngineNotLive(engine));
         }
         self.set_lease(engine.member, LeaseState::Draining);
-        self.emit(None, EventKind::EngineDraining, format!("engine {engine}"));
+        let engine = engine.to_string().into();
+        self.emit(
+            None,
+            EventKind::EngineDraining,
+            Message::EngineDraining { engine },
+        );
         Outcome::Taken
     }
 
@@ -81,11 +93,11 @@ impl ApplyContext<'_> {
                 false => (LeaseState::Live, EventKind::EngineRegistered),
             };
             self.set_lease(member, lease);
-            let text = match drained {
-                true => format!("member {member} is out of service"),
-                false => format!("member {member} is in service again"),
+            let message = match drained {
+                true => Message::MemberDrained { member },
+                false => Message::MemberUndrained { member },
             };
-            self.emit(None, kind, text);
+            self.emit(None, kind, message);
         }
         Outcome::Taken
     }
@@ -110,11 +122,7 @@ impl ApplyContext<'_> {
         let held: Vec<InstanceId> = engine.holds.iter().copied().collect();
         for id in held {
             self.becomes_unknown(id, true);
-            self.emit_instance(
-                id,
-                EventKind::Unknown,
-                format!("the engine of member {member} was lost"),
-            );
+            self.emit_instance(id, EventKind::Unknown, Message::EngineLost { member });
         }
     }
 
@@ -150,7 +158,8 @@ impl ApplyContext<'_> {
             self.touch_cluster();
             self.state.cluster.forgetting.push(host.clone());
         }
-        self.emit(None, EventKind::HostForgotten, format!("host {host}"));
+        let message = Message::HostForgotten { host: host.clone() };
+        self.emit(None, EventKind::HostForgotten, message);
         Outcome::Taken
     }
 
@@ -175,12 +184,13 @@ impl ApplyContext<'_> {
             let cost = 1 + self.state.requirers_of(id).count();
             *budget = budget.saturating_sub(cost);
             if self.state.instance(id).row.told_on() == Some(host) {
-                let text = format!("its host {host} is gone, and with it what became of the call");
-                self.emit_instance(id, EventKind::Unknown, text);
+                let message = Message::CallLostWithHost { host: host.clone() };
+                self.emit_instance(id, EventKind::Unknown, message);
                 self.untie_call(id);
                 continue;
             }
-            self.emit_instance(id, EventKind::Forgotten, format!("its host {host} is gone"));
+            let message = Message::ObjectLostWithHost { host: host.clone() };
+            self.emit_instance(id, EventKind::Forgotten, message);
             self.forget(id);
         }
         true

@@ -8,9 +8,10 @@ use std::collections::BTreeSet;
 
 use crate::command::{Drift, ReplacementPolicy, StackAction};
 use crate::context::ApplyContext;
-use crate::event::{EventKind, NOT_WELL, WELL_AFTER_ALL};
+use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
 use crate::level::Feature;
+use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
 use crate::row::{Observed, ReportedDrift};
 use crate::rules::drift::drift_policy;
@@ -22,11 +23,9 @@ pub(crate) struct Mark {
     pub(crate) with_next_change: bool,
 }
 
-fn because(text: &str, reason: &str) -> String {
-    match reason {
-        "" => text.to_owned(),
-        reason => format!("{text}: {reason}"),
-    }
+/// Returns the reason of a mark, or `None` if the operator gave none.
+fn given(reason: &str) -> Option<Text> {
+    (!reason.is_empty()).then(|| reason.into())
 }
 
 impl ApplyContext<'_> {
@@ -104,7 +103,8 @@ impl ApplyContext<'_> {
     }
 
     fn mark_unhealthy(&mut self, id: InstanceId, mark: &Mark) {
-        self.emit_instance(id, EventKind::Drifted, because(NOT_WELL, &mark.reason));
+        let reason = given(&mark.reason);
+        self.emit_instance(id, EventKind::Drifted, Message::MarkedUnhealthy { reason });
         match drift_policy(self.state, id) {
             Drift::Heal if !mark.with_next_change => self.give_up(id),
             Drift::Heal | Drift::Report => {
@@ -125,7 +125,8 @@ impl ApplyContext<'_> {
             row.said_well = true;
         });
         self.count_drift(id, false);
-        self.emit_instance(id, EventKind::Drifted, because(WELL_AFTER_ALL, reason));
+        let reason = given(reason);
+        self.emit_instance(id, EventKind::Drifted, Message::MarkedHealthy { reason });
     }
 
     /// It is to be replaced as soon as that may be.
@@ -168,7 +169,7 @@ impl ApplyContext<'_> {
         self.note(id, |row| row.drift = None);
         self.count_drift(id, false);
         let has_outside = !self.state.instance(id).row.traits.derived_id;
-        self.replace(owner, "it is not well, as a person says", has_outside);
+        self.replace(owner, Message::ReplacingUnhealthy, has_outside);
         if self.state.has(Feature::NestedResourcesAreMarked) {
             let dependents = self.marked_dependents(id);
             self.take_along(id, &dependents);

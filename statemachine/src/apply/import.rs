@@ -5,6 +5,7 @@ use crate::command::{Definition, Difference, Existing, Import, TypeTraits};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
+use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
 use crate::row::{APART, Pending};
 use crate::rules::placement::required_host;
@@ -116,16 +117,30 @@ impl ApplyContext<'_> {
         match checked {
             Ok(id) => self.imported(stack, id, &item.resource, item.object),
             // It waits for the object: nothing may be made in its place.
-            Err(rejection @ Rejection::PhysicalIdHeld { .. }) => {
-                self.emit(Some(stack), EventKind::Resolved, rejection.to_string());
+            Err(Rejection::PhysicalIdHeld { physical_id }) => {
+                let message = Message::ImportBlocked { physical_id };
+                self.emit(Some(stack), EventKind::Resolved, message);
                 if let Ok(id) = self.find_resource(stack, &item.resource) {
                     self.imported(stack, id, &item.resource, item.object);
                 }
             }
             // Something else is there by now, and stays.
             Err(rejection) => {
-                let text = format!("not imported: {rejection}");
-                self.emit(Some(stack), EventKind::Resolved, text);
+                let resource = item.resource;
+                let message = match rejection {
+                    Rejection::HasObject { physical_id, .. } => Message::ImportSkippedHasObject {
+                        resource,
+                        physical_id,
+                    },
+                    Rejection::ActionInFlight { .. } => {
+                        Message::ImportSkippedInProgress { resource }
+                    }
+                    Rejection::NothingToImport { .. } => {
+                        Message::ImportSkippedUnsupported { resource }
+                    }
+                    _ => Message::ImportSkippedNotFound { resource },
+                };
+                self.emit(Some(stack), EventKind::Resolved, message);
             }
         }
     }
@@ -190,17 +205,17 @@ impl ApplyContext<'_> {
             }
         }
         self.retry(stack, name);
-        let text = match object.is_whatever_is_left() {
-            true => "what a lost cluster has left of it is to be taken over".to_owned(),
+        let message = match object.is_whatever_is_left() {
+            true => Message::AdoptionScheduled,
             false => {
                 let definition = self.state.resource(id).definition();
                 let type_name = definition.map(|it| &self.state.catalogue.definition(it).type_name);
                 let type_name = type_name.map_or("", |type_name| &**type_name);
-                let shown = shown_id(type_name, &object.physical_id);
-                format!("{shown} is to be taken over")
+                let physical_id = shown_id(type_name, &object.physical_id).into();
+                Message::ImportScheduled { physical_id }
             }
         };
-        self.emit_resource(id, EventKind::Resolved, text);
+        self.emit_resource(id, EventKind::Resolved, message);
         self.state.resource_mut(id).row.import = Some(Box::new(object));
         self.touch_resource(id);
         self.enqueue(id);

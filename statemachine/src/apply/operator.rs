@@ -4,6 +4,7 @@ use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, StackId, Subject, Text};
 use crate::level::Feature;
+use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
 use crate::row::{Observed, Stop};
 use crate::rules::placement::instance_host;
@@ -34,7 +35,7 @@ impl ApplyContext<'_> {
             self.edit_stack(stack).stop = None;
             self.start_timeout(stack);
         }
-        self.emit_resource(id, EventKind::Resolved, "it is tried again");
+        self.emit_resource(id, EventKind::Resolved, Message::RetryRequested);
         Outcome::Taken
     }
 
@@ -126,8 +127,7 @@ impl ApplyContext<'_> {
     fn resolved(&mut self, id: InstanceId, physical_id: Option<Text>) {
         let Some(physical_id) = physical_id else {
             if self.is_undeletable(id) {
-                let text = "a person says: it stays where it is, and is forgotten";
-                self.emit_instance(id, EventKind::Forgotten, text);
+                self.emit_instance(id, EventKind::Forgotten, Message::ResolvedAbandoned);
                 return self.forget(id);
             }
             return self.nothing_is_there(id);
@@ -135,11 +135,13 @@ impl ApplyContext<'_> {
         self.emit_instance(
             id,
             EventKind::Resolved,
-            format!("a person says: it is there as {physical_id}"),
+            Message::ResolvedPresent {
+                physical_id: physical_id.clone(),
+            },
         );
         if let Some(holder) = self.other_holder(id, &physical_id) {
-            let text = format!("a person says: instance {id} has its name");
-            self.emit_instance(holder, EventKind::Gone, text);
+            let message = Message::ResolvedReassigned { instance: id.0 };
+            self.emit_instance(holder, EventKind::Gone, message);
             // Where ids are names, a person's word is newer than what was known of the holder. What
             // still runs on that will find nothing.
             match self.state.instance(holder).row.flight() {
@@ -160,7 +162,7 @@ impl ApplyContext<'_> {
 
     /// By a person's word.
     pub(crate) fn nothing_is_there(&mut self, id: InstanceId) {
-        self.emit_instance(id, EventKind::Resolved, "a person says: nothing is there");
+        self.emit_instance(id, EventKind::Resolved, Message::ResolvedAbsent);
         if self.state.instance(id).row.seen_present {
             self.forget(id);
         } else {

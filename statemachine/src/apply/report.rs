@@ -6,13 +6,15 @@ mod failed;
 mod late;
 mod looked;
 
-use crate::command::{ActionResult, Failure, Hook, ReportItem, ReportedScope};
+use crate::command::{ActionResult, ErrorClass, Hook, ReportItem, ReportedScope};
 use crate::context::ApplyContext;
 use crate::event::{Begun, EventKind};
-use crate::id::{InstanceId, ResourceId, Text};
+use crate::id::{InstanceId, ResourceId, Subject, Text};
 use crate::level::Feature;
+use crate::message::Message;
 use crate::outcome::{Judgement, Outcome};
 use crate::row::{Action, AssignmentRow, Observed};
+use crate::rules::failure::Count;
 use crate::rules::yielding::first_irreplaceable;
 use crate::view::begun;
 
@@ -118,7 +120,9 @@ impl ApplyContext<'_> {
             ) => self.create_conflicts(id, assignment, message, physical_id),
             (Action::Look, ActionResult::Looked(looked)) => self.looked(id, assignment, looked),
             (_, ActionResult::Declined { reason }) => self.declined(id, assignment, &reason),
-            (Action::Look, ActionResult::Failed(failure)) => self.look_failed(id, failure),
+            (Action::Look, ActionResult::Failed(failure)) => {
+                self.look_failed(id, failed::count(&failure))
+            }
             (_, ActionResult::Failed(failure)) => self.failed(id, assignment, failure),
             (
                 _,
@@ -126,22 +130,20 @@ impl ApplyContext<'_> {
                     message,
                     physical_id,
                 },
-            ) => self.no_verdict(id, assignment, message, physical_id),
+            ) => self.no_verdict(id, assignment, Message::external(&message), physical_id),
             // An answer that does not fit the action is no verdict.
             (_, other) => {
-                let message = format!(
-                    "the engine's answer does not fit the action: {}",
-                    kind(&other)
-                );
+                let result = kind(&other).into();
+                let message = Message::UnexpectedResult { result };
                 let physical_id = other.physical_id().cloned();
-                self.no_verdict(id, assignment, message.into(), physical_id);
+                self.no_verdict(id, assignment, message, physical_id);
             }
         }
     }
 
     fn deleted(&mut self, id: InstanceId, remark: Option<Text>) {
-        let text = done::with_remark("deleted", remark);
-        self.emit_instance(id, EventKind::InstanceDeleted, text);
+        let message = Message::InstanceDeleted { remark };
+        self.emit_instance(id, EventKind::InstanceDeleted, message);
         self.note_predecessor(id);
         let row = &self.state.instance(id).row;
         let (owner, physical_id) = (row.resource, row.physical_id.clone());
@@ -159,7 +161,7 @@ impl ApplyContext<'_> {
 
     /// Nothing was there: it is forgotten, and what is made next is a new instance.
     fn gone(&mut self, id: InstanceId) {
-        self.emit_instance(id, EventKind::Gone, "nothing was there any more");
+        self.emit_instance(id, EventKind::Gone, Message::GoneBeforeUpdate);
         self.forget(id);
     }
 
@@ -190,33 +192,23 @@ impl ApplyContext<'_> {
         let policy = resource.policy();
         let protect = stack.row.options.protect || policy.is_some_and(|policy| policy.protect);
         let restricted = policy.is_some_and(|policy| policy.restricted.replace);
+        let reason = because.clone();
         let refusal = if restricted {
-            // Heat's words, which programs compare.
-            Some("replace is restricted for resource.".to_owned())
+            let action = "replace".into();
+            Some(Message::ActionRestricted { action })
         } else if protect {
-            Some(format!(
-                "it would have to be replaced, but is protected: {because}"
-            ))
+            Some(Message::ReplacementProtected { reason })
         } else {
-            first_irreplaceable(self.state, along).map(|name| {
-                format!(
-                    "it would have to be replaced, and with it {name}, which must not be: {because}"
-                )
+            first_irreplaceable(self.state, along).map(|name| Message::DependentProtected {
+                dependent: name.clone(),
+                reason,
             })
         };
         if let Some(message) = refusal {
-            let failure = Failure {
-                class: crate::command::ErrorClass::Permanent,
-                before_effect: true,
-                left_something: false,
-                message: message.into(),
-                retry_after_ms: None,
-                physical_id: None,
-                left: None,
-            };
-            self.count_making(owner, failure);
+            let failure = Count::new(ErrorClass::Permanent, message);
+            self.count_failure(Subject::Resource(owner), failure);
         } else {
-            self.replace(owner, because, may_share_name);
+            self.replace(owner, Message::external(because), may_share_name);
             self.take_along(id, along);
         }
     }
@@ -251,7 +243,7 @@ impl ApplyContext<'_> {
             Action::Delete => self.join_requirers(id, &assignment.cut),
             Action::Look => {}
         }
-        self.emit_instance(id, EventKind::Declined, &**reason);
+        self.emit_instance(id, EventKind::Declined, Message::external(reason));
     }
 
     /// Undoes [`ApplyContext::cut_requirers`] for those that are still there.
@@ -276,6 +268,7 @@ impl ApplyContext<'_> {
     }
 }
 
+/// Names a result for [`Message::UnexpectedResult`]. The names are stored, and must not change.
 fn kind(result: &ActionResult) -> &'static str {
     match result {
         ActionResult::Done(_) => "done",

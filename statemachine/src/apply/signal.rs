@@ -6,6 +6,7 @@
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, Text};
+use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
 use crate::row::{RowKey, RowValue, SignalRow};
 use bytes::Bytes;
@@ -42,7 +43,8 @@ impl ApplyContext<'_> {
             wall_ms: self.stamp.wall_ms,
             body,
         };
-        self.emit_instance(instance, EventKind::Signalled, format!("signal {id}"));
+        let message = Message::SignalReceived { id: id.clone() };
+        self.emit_instance(instance, EventKind::Signalled, message);
         self.put(RowKey::Signal(instance, id), RowValue::Signal(row));
         self.wake_waiting(instance);
         Outcome::Taken

@@ -67,10 +67,10 @@ pub struct Assigned {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The work's resource or instance is gone.
-    #[error("there is no such resource or instance any more")]
+    #[error("the resource or instance no longer exists")]
     Unknown,
     /// The resource should be something else by now.
-    #[error("the resource's desired definition is another one by now")]
+    #[error("the resource's desired definition has changed")]
     Superseded,
     /// The engine can't take it.
     #[error("the engine is not live under this incarnation")]
@@ -79,10 +79,10 @@ pub enum Refusal {
     #[error("the engine is draining")]
     EngineDraining,
     /// The engine offers no provider for the type.
-    #[error("the engine does not offer the type {0}")]
+    #[error("the engine does not support the type {0}")]
     TypeNotOffered(Text),
     /// Only engines of another host can.
-    #[error("it can be done on host {0} only")]
+    #[error("the action can only run on host {0}")]
     WrongHost(Text),
     /// The engine lacks a label that placement asks for.
     #[error("the engine lacks the label {0}")]
@@ -91,7 +91,7 @@ pub enum Refusal {
     #[error("{0}")]
     Waits(WaitReason),
     /// It can't travel in this chunk.
-    #[error("it can't travel in a chunk: {0}")]
+    #[error("the action cannot be part of a chunk: {0}")]
     NotInChunk(ChunkRefusal),
 }
 
@@ -99,19 +99,19 @@ pub enum Refusal {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChunkRefusal {
     /// An instance exists already.
-    #[error("only creates of what does not exist, and deletes, travel in chunks")]
+    #[error("a chunk can only contain first creates and deletes")]
     NotACreate,
     /// The provider can't look.
-    #[error("its provider can't look")]
+    #[error("the provider cannot probe for objects")]
     CannotLook,
     /// A dependency outside of the chunk is not settled.
-    #[error("it requires something that is neither settled nor earlier in the chunk")]
+    #[error("a dependency is neither settled nor earlier in the chunk")]
     Dependency,
     /// Something outside still requires it.
-    #[error("something outside the chunk requires it")]
+    #[error("a dependent is outside the chunk")]
     StillRequired,
     /// One chunk, one engine.
-    #[error("a chunk is for one engine")]
+    #[error("a chunk must be assigned to a single engine")]
     AnotherEngine,
 }
 
@@ -138,28 +138,29 @@ pub enum Rejection {
         name: Text,
     },
     /// There is no such stack.
+    // The Python package of release `4b966fbe` matches on this text, and on "exists" above.
     #[error("there is no stack {name}")]
     StackNotFound {
         /// Its name (or id).
         name: Text,
     },
     /// There is no such resource.
-    #[error("there is no resource {name}")]
+    #[error("resource {name} not found")]
     ResourceNotFound {
         /// Its name.
         name: Text,
     },
     /// There is no such revision.
-    #[error("there is no revision {0}")]
+    #[error("revision {0} not found")]
     RevisionNotFound(Revision),
     /// The difference was computed from another revision. Not a final answer: compute it again.
-    #[error("the stack is at revision {current} by now")]
+    #[error("the stack has changed and is now at revision {current}")]
     BaseMoved {
         /// The revision that won.
         current: Revision,
     },
     /// The automatic rollback is no longer due.
-    #[error("revision {0} is not due to be rolled back")]
+    #[error("no rollback of revision {0} is pending")]
     RollbackNotDue(Revision),
     /// The stack is protected.
     #[error("stack {name} is protected")]
@@ -182,13 +183,13 @@ pub enum Rejection {
         requires: Text,
     },
     /// One name twice in a difference.
-    #[error("resource {name} is given twice")]
+    #[error("resource {name} is specified twice")]
     DuplicateResource {
         /// The name.
         name: Text,
     },
     /// Too many resources.
-    #[error("{count} resources are more than {limit}")]
+    #[error("{count} resources exceed the limit of {limit}")]
     TooManyResources {
         /// How many there would be.
         count: u64,
@@ -213,23 +214,23 @@ pub enum Rejection {
     },
     /// A commit that carries resources of its own, or does not suit one.
     #[error(
-        "a staged change is committed by a create, update or rollback without resources of its own"
+        "a staged change must be committed by a create, update or rollback that lists no resources"
     )]
     NotACommit,
     /// Registered again, or expired.
     #[error("engine {0} is not live")]
     EngineNotLive(EngineRef),
     /// A registration that follows another incarnation than the present one, which is this (0: there is none).
-    #[error("the engine is {0} by now")]
+    #[error("the engine has since registered as {0}")]
     EngineChanged(EngineRef),
     /// The host can't be forgotten.
-    #[error("host {0} has a live engine")]
+    #[error("host {0} still has a live engine")]
     HostIsLive(Text),
     /// Nothing is known of the host.
-    #[error("there is no host {0}")]
+    #[error("host {0} not found")]
     HostNotFound(Text),
     /// Nothing for a person to decide.
-    #[error("no instance of resource {name} waits for a person")]
+    #[error("no instance of resource {name} is on hold")]
     NotOnHold {
         /// The resource's name.
         name: Text,
@@ -241,7 +242,7 @@ pub enum Rejection {
         physical_id: Text,
     },
     /// It has an object, which is not the one to import.
-    #[error("resource {name} has an object already: {physical_id}")]
+    #[error("resource {name} already has an object: {physical_id}")]
     HasObject {
         /// The resource's name.
         name: Text,
@@ -249,45 +250,43 @@ pub enum Rejection {
         physical_id: Text,
     },
     /// What it is about to have is not known.
-    #[error("an action on resource {name} is under way: wait for its end")]
+    #[error("an action on resource {name} is in progress: wait for it to finish")]
     ActionInFlight {
         /// The resource's name.
         name: Text,
     },
     /// Its type has no outside.
-    #[error("resource {name} is of a type without objects: there is nothing to import")]
+    #[error("cannot import resource {name}: its type has no external object")]
     NothingToImport {
         /// The resource's name.
         name: Text,
     },
     /// The access token's id is taken.
-    #[error("there is a token {id} already")]
+    #[error("token {id} already exists")]
     TokenExists {
         /// The id.
         id: Text,
     },
     /// There is no such access token.
-    #[error("there is no token {id}")]
+    #[error("token {id} not found")]
     TokenNotFound {
         /// The id.
         id: Text,
     },
     /// Too many access tokens.
-    #[error("there are {limit} tokens, and can't be more: revoke those that nobody uses")]
+    #[error("the limit of {limit} tokens is reached: revoke unused tokens")]
     TooManyTokens {
         /// How many there may be.
         limit: u64,
     },
     /// So much is kept of no more signals.
-    #[error(
-        "resource {name} can't be signalled any more: 10,000 signals are kept at most, and 16 MiB of what they say"
-    )]
+    #[error("resource {name} has reached its limit of 10,000 signals or 16 MiB of signal data")]
     TooManySignals {
         /// The resource's name.
         name: Text,
     },
     /// Nobody waits for that.
-    #[error("resource {name} does not wait at the hook {hook}")]
+    #[error("resource {name} is not waiting at the {hook} hook")]
     NotAtHook {
         /// The resource's name.
         name: Text,
@@ -295,9 +294,58 @@ pub enum Rejection {
         hook: Hook,
     },
     /// Feature levels only grow.
-    #[error("the feature level is {present} already")]
+    #[error("the feature level is already {present} and cannot be lowered")]
     FeatureLevelShrinks {
         /// The level.
         present: u32,
     },
+}
+
+impl Rejection {
+    /// Returns the values that the rejection's text mentions, by name, for API clients.
+    pub fn arguments(&self) -> Vec<(&'static str, String)> {
+        let argument = |name, value: &dyn std::fmt::Display| (name, value.to_string());
+        match self {
+            Self::AlreadyExists { name }
+            | Self::StackNotFound { name }
+            | Self::StackProtected { name } => vec![argument("stack", name)],
+            Self::ResourceNotFound { name }
+            | Self::ResourceProtected { name }
+            | Self::DuplicateResource { name }
+            | Self::NotOnHold { name }
+            | Self::ActionInFlight { name }
+            | Self::NothingToImport { name }
+            | Self::TooManySignals { name } => vec![argument("resource", name)],
+            Self::RevisionNotFound(revision)
+            | Self::RollbackNotDue(revision)
+            | Self::BaseMoved { current: revision } => vec![argument("revision", revision)],
+            Self::DanglingReference { resource, requires } => vec![
+                argument("resource", resource),
+                argument("dependency", requires),
+            ],
+            Self::TooManyResources { count, limit } => {
+                vec![argument("count", count), argument("limit", limit)]
+            }
+            Self::RequestTooOld { window_ms } => vec![argument("window_ms", window_ms)],
+            Self::StageIncomplete {
+                present, expected, ..
+            } => vec![argument("present", present), argument("expected", expected)],
+            Self::NotACommit => Vec::new(),
+            Self::EngineNotLive(engine) | Self::EngineChanged(engine) => {
+                vec![argument("engine", engine)]
+            }
+            Self::HostIsLive(host) | Self::HostNotFound(host) => vec![argument("host", host)],
+            Self::PhysicalIdHeld { physical_id } => vec![argument("physical_id", physical_id)],
+            Self::HasObject { name, physical_id } => vec![
+                argument("resource", name),
+                argument("physical_id", physical_id),
+            ],
+            Self::TokenExists { id } | Self::TokenNotFound { id } => vec![argument("token_id", id)],
+            Self::TooManyTokens { limit } => vec![argument("limit", limit)],
+            Self::NotAtHook { name, hook } => {
+                vec![argument("resource", name), argument("hook", hook)]
+            }
+            Self::FeatureLevelShrinks { present } => vec![argument("level", present)],
+        }
+    }
 }

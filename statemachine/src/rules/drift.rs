@@ -4,6 +4,7 @@ use crate::command::{Drift, Seen};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::InstanceId;
+use crate::message::Message;
 use crate::row::{Observed, ReportedDrift};
 use crate::state::State;
 
@@ -19,11 +20,11 @@ pub(crate) fn drift_policy(state: &State, id: InstanceId) -> Drift {
 impl ApplyContext<'_> {
     /// Takes a difference in. False: it says nothing new.
     pub(crate) fn drifted(&mut self, id: InstanceId, seen: &Seen) -> bool {
-        let (drift, text) = match seen {
+        let (drift, message) = match seen {
             Seen::Same => return self.same_again(id),
-            Seen::Vanished => (ReportedDrift::Vanished, "it has vanished"),
-            Seen::Changed { difference } => (ReportedDrift::Changed, &**difference),
-            Seen::Unhealthy { message } => (ReportedDrift::Unhealthy, &**message),
+            Seen::Vanished => (ReportedDrift::Vanished, Message::Vanished),
+            Seen::Changed { difference } => (ReportedDrift::Changed, Message::external(difference)),
+            Seen::Unhealthy { message } => (ReportedDrift::Unhealthy, Message::external(message)),
         };
         let marked = self.state.instance(id).row.drift;
         if marked.is_some_and(ReportedDrift::is_mark) && *seen != Seen::Vanished {
@@ -33,7 +34,7 @@ impl ApplyContext<'_> {
         if told && self.state.instance(id).row.drift == Some(drift) {
             return false;
         }
-        self.emit_instance(id, EventKind::Drifted, text);
+        self.emit_instance(id, EventKind::Drifted, message);
         if told {
             self.note(id, |row| row.drift = Some(drift));
             self.count_drift(id, true);
@@ -48,7 +49,7 @@ impl ApplyContext<'_> {
         self.count_drift(id, false);
         match drift {
             ReportedDrift::Vanished => {
-                self.emit_instance(id, EventKind::Gone, "nothing is there any more");
+                self.emit_instance(id, EventKind::Gone, Message::Gone);
                 self.forget(id);
             }
             ReportedDrift::Changed => self.edit(id, |row| {
@@ -90,7 +91,7 @@ impl ApplyContext<'_> {
         }
         self.note(id, |row| row.drift = None);
         self.count_drift(id, false);
-        self.emit_instance(id, EventKind::Drifted, "it is as it should be again");
+        self.emit_instance(id, EventKind::Drifted, Message::DriftCleared);
         true
     }
 

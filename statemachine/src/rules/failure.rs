@@ -6,6 +6,7 @@ use crate::context::{ApplyContext, trouble_row};
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, StackId, Subject, Text};
 use crate::level::Feature;
+use crate::message::Message;
 use crate::outcome::WaitReason;
 use crate::row::{Action, End, RowKey, Stop, TroubleRow};
 use crate::rules::Standing;
@@ -18,14 +19,14 @@ const FAILED_BASE_MS: u64 = 30_000;
 /// A failure to be counted.
 pub(crate) struct Count {
     pub(crate) class: ErrorClass,
-    pub(crate) message: Text,
+    pub(crate) message: Message,
     pub(crate) retry_after_ms: Option<u64>,
     /// Who holds the name that it needs.
     pub(crate) holder: Option<InstanceId>,
 }
 
 impl Count {
-    pub(crate) fn new(class: ErrorClass, message: Text) -> Count {
+    pub(crate) fn new(class: ErrorClass, message: Message) -> Count {
         Count {
             class,
             message,
@@ -52,13 +53,14 @@ impl ApplyContext<'_> {
         if failed && goes_on {
             wait_ms = wait_ms.max(behind_ms(settings, attempts.saturating_sub(most)));
         }
+        let stored = Text::from(self.encode(EventKind::Failed, &failure.message));
         let row = TroubleRow {
             attempts,
             class: failure.class,
             not_before_ms: self.stamp.state_ms.saturating_add(wait_ms),
             failed,
             holder: failure.holder,
-            message: failure.message.clone(),
+            message: stored.clone(),
         };
         let kind = if failed && !failed_before {
             EventKind::Failed
@@ -66,8 +68,8 @@ impl ApplyContext<'_> {
             EventKind::Retrying
         };
         match subject {
-            Subject::Resource(id) => self.emit_resource(id, kind, &*failure.message),
-            Subject::Instance(id) => self.emit_instance(id, kind, &*failure.message),
+            Subject::Resource(id) => self.emit_resource(id, kind, failure.message),
+            Subject::Instance(id) => self.emit_instance(id, kind, failure.message),
         }
         if kind == EventKind::Failed && self.state.has(Feature::ActionsAreKept) {
             self.tell_action(Some((self.tried(subject), Some(End::Failed))));
@@ -77,14 +79,14 @@ impl ApplyContext<'_> {
             && !failed_before
             && let Subject::Resource(id) = subject
         {
-            self.note_successor_failed(id, &failure.message);
+            self.note_successor_failed(id, &stored);
             self.resource_failed(id);
         }
         failed
     }
 
     /// The resource waits for the holder of a name, which goes. That is no failure.
-    pub(crate) fn wait_for_holder(&mut self, id: ResourceId, holder: InstanceId, message: Text) {
+    pub(crate) fn wait_for_holder(&mut self, id: ResourceId, holder: InstanceId, message: Message) {
         let before = self.trouble_of(Subject::Resource(id));
         let row = TroubleRow {
             attempts: before.map_or(0, |trouble| trouble.attempts),
@@ -92,7 +94,7 @@ impl ApplyContext<'_> {
             not_before_ms: 0,
             failed: false,
             holder: Some(holder),
-            message,
+            message: self.encode(EventKind::Failed, &message).into(),
         };
         self.set_trouble(Subject::Resource(id), row);
     }
@@ -221,8 +223,8 @@ impl ApplyContext<'_> {
             OnFailure::Rollback if heal || row.rolling_back => return,
             OnFailure::Rollback => Stop::RollbackDue,
         };
-        let name = self.state.resource(id).row.name.clone();
-        self.stop_stack(stack, stop, format!("resource {name} failed"));
+        let resource = self.state.resource(id).row.name.clone();
+        self.stop_stack(stack, stop, Message::StoppedByFailure { resource });
     }
 }
 

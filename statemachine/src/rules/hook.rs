@@ -5,6 +5,7 @@ use crate::command::{Hook, Hooks};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
+use crate::message::Message;
 use crate::outcome::{Outcome, Rejection, WaitReason};
 use crate::row::{Action, HookRow};
 use crate::rules::Standing;
@@ -99,8 +100,11 @@ impl ApplyContext<'_> {
     fn wait_at(&mut self, id: ResourceId, hook: Hook) {
         let due = self.hooks_due(id);
         self.set_hooks(id, due, Some(hook));
-        let text = format!("{} paused until Hook {hook} is cleared", hook.action());
-        self.emit_resource(id, EventKind::AtHook, text);
+        let message = Message::HookReached {
+            action: hook.action().into(),
+            hook: hook.word().into(),
+        };
+        self.emit_resource(id, EventKind::AtHook, message);
     }
 
     /// Somebody lets it go on.
@@ -119,7 +123,9 @@ impl ApplyContext<'_> {
         self.emit_resource(
             id,
             EventKind::HookCleared,
-            format!("Hook {hook} is cleared"),
+            Message::HookCleared {
+                hook: hook.word().into(),
+            },
         );
         if hook == Hook::PostDelete
             && let Some(current) = self.state.resource(id).current

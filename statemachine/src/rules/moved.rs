@@ -3,6 +3,7 @@
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, Subject};
+use crate::message::Message;
 use crate::state::State;
 
 impl ApplyContext<'_> {
@@ -24,9 +25,8 @@ impl ApplyContext<'_> {
         self.state.resource_mut(to).row.replacing = replacing;
         self.touch_resource(from);
         self.touch_resource(to);
-        let name = &self.state.resource(from).row.name;
-        let text = format!("what was made for it as {name} stays");
-        self.emit_instance(kept, EventKind::TakenBack, text);
+        let previous_name = self.state.resource(from).row.name.clone();
+        self.emit_instance(kept, EventKind::TakenBack, Message::Moved { previous_name });
         true
     }
 }

@@ -3,13 +3,19 @@
 use crate::command::ErrorClass;
 use crate::context::ApplyContext;
 use crate::event::EventKind;
-use crate::id::{InstanceId, ResourceId, Subject, Text};
+use crate::id::{InstanceId, ResourceId, Subject};
+use crate::message::Message;
 use crate::row::Role;
 use crate::rules::failure::Count;
 
 impl ApplyContext<'_> {
     /// A making found its name held. `holder` is the instance that holds it, if one is known.
-    pub(crate) fn conflict(&mut self, id: ResourceId, holder: Option<InstanceId>, message: Text) {
+    pub(crate) fn conflict(
+        &mut self,
+        id: ResourceId,
+        holder: Option<InstanceId>,
+        message: Message,
+    ) {
         let Some(holder) = holder else {
             self.count_failure(
                 Subject::Resource(id),
@@ -26,11 +32,7 @@ impl ApplyContext<'_> {
                     before_successor: true,
                 };
                 self.set_role(holder, role);
-                self.emit_resource(
-                    id,
-                    EventKind::Replacing,
-                    "its name is taken: the old one goes first",
-                );
+                self.emit_resource(id, EventKind::Replacing, Message::NameInUse);
             }
             _ if !self.state.wanted(holder) => self.wait_for_holder(id, holder, message),
             _ => {

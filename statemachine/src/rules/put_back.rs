@@ -6,6 +6,7 @@ use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, Subject, Text};
 use crate::level::Feature;
+use crate::message::Message;
 use crate::row::{Observed, Predecessor};
 use crate::state::State;
 
@@ -57,8 +58,7 @@ impl ApplyContext<'_> {
         };
         if !stands_on_no_more(self.state, id, &earlier) {
             self.set_predecessor(id, None);
-            let text = "what was there before can't be made again: it referred to what is not required any more";
-            self.emit_resource(id, EventKind::Failed, text);
+            self.emit_resource(id, EventKind::Failed, Message::RestoreImpossible);
             return true;
         }
         let trouble = self.state.resource(id).trouble.as_ref();
@@ -71,8 +71,7 @@ impl ApplyContext<'_> {
             }),
         );
         self.clear_trouble(Subject::Resource(id));
-        let text = "it can't be made as declared: what was there before is to be made again";
-        self.emit_resource(id, EventKind::TakenBack, text);
+        self.emit_resource(id, EventKind::TakenBack, Message::RestoreStarted);
         true
     }
 

@@ -6,6 +6,7 @@ use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId};
 use crate::level::Feature;
+use crate::message::Message;
 use crate::row::{Observed, Role};
 use crate::rules::look::creatable;
 use crate::rules::settle::desired_fingerprint;
@@ -72,11 +73,7 @@ impl ApplyContext<'_> {
         if self.state.resource_mut(id).row.replacing.take().is_some() {
             self.touch_resource(id);
         }
-        self.emit_instance(
-            deposed,
-            EventKind::TakenBack,
-            "the earlier instance is current again",
-        );
+        self.emit_instance(deposed, EventKind::TakenBack, Message::InstanceReused);
     }
 
     /// There is no successor any more that others would have to go before.
@@ -116,13 +113,13 @@ impl ApplyContext<'_> {
         // Neither provider knows what the other one calls its object; where there is no outside, nothing can clash.
         let outside = |traits: TypeTraits| !traits.derived_id;
         let may_share_name = outside(row.traits) && outside(resource.traits());
-        self.replace(id, "its type has changed", may_share_name);
+        self.replace(id, Message::TypeChanged, may_share_name);
         true
     }
 
     /// Deposes the current instance, so that a successor is made. `may_share_name` says that the old one's deletion could hit
     /// the new one.
-    pub(crate) fn replace(&mut self, id: ResourceId, because: &str, may_share_name: bool) {
+    pub(crate) fn replace(&mut self, id: ResourceId, because: Message, may_share_name: bool) {
         let resource = self.state.resource(id);
         let current = resource.current.expect("only what is there is replaced");
         let policy = resource.policy().map(|policy| policy.replacement);

@@ -7,6 +7,7 @@ use crate::digest::Digest;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, Subject};
 use crate::level::Feature;
+use crate::message::Message;
 use crate::outcome::WaitReason;
 use crate::row::{Action, AssignmentRow, AwaitsRow};
 use crate::rules::Standing;
@@ -73,8 +74,7 @@ impl ApplyContext<'_> {
             None => waits.longest_ms.map(|ms| now_ms.saturating_add(ms)),
         };
         if goes_on.is_none() {
-            let text = "it goes on when it is signalled";
-            self.emit_instance(id, EventKind::AwaitsSignal, text);
+            self.emit_instance(id, EventKind::AwaitsSignal, Message::SignalExpected);
             if self.state.has(Feature::EventsTellBeginnings) {
                 let action = match assignment.action {
                     Action::Create => StackAction::Create,
@@ -96,7 +96,7 @@ impl ApplyContext<'_> {
         self.clear_trouble(Subject::Instance(id));
         let owner = Subject::Resource(self.state.instance(id).row.resource);
         if is_over {
-            let message = "its time is over, and it waits all the same".into();
+            let message = Message::SignalOverdue;
             self.count_failure(owner, Count::new(ErrorClass::Transient, message));
         } else {
             self.clear_trouble(owner);

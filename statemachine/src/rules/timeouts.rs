@@ -3,6 +3,7 @@
 use crate::command::OnFailure;
 use crate::context::ApplyContext;
 use crate::id::StackId;
+use crate::message::Message;
 use crate::row::{Deadline, Stop};
 
 impl ApplyContext<'_> {
@@ -55,6 +56,6 @@ impl ApplyContext<'_> {
             true => Stop::RollbackDue,
             false => Stop::TimedOut,
         };
-        self.stop_stack(stack, stop, "the stack's timeout has passed");
+        self.stop_stack(stack, stop, Message::StackTimedOut);
     }
 }

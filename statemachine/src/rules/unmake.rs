@@ -4,6 +4,7 @@ use crate::command::DeletionPolicy;
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId};
+use crate::message::Message;
 use crate::outcome::WaitReason;
 use crate::row::{Action, Role};
 use crate::rules::Standing;
@@ -140,11 +141,7 @@ impl ApplyContext<'_> {
     }
 
     fn let_go(&mut self, instance: InstanceId) {
-        self.emit_instance(
-            instance,
-            EventKind::Forgotten,
-            "retained: forgotten, not deleted",
-        );
+        self.emit_instance(instance, EventKind::Forgotten, Message::Retained);
         let left = self.state.instance(instance).row.physical_id.clone();
         self.forget(instance);
         if let Some(tombstone) = self.state.tombstones.get_mut(&instance) {

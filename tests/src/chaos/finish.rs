@@ -90,7 +90,11 @@ impl Run {
         let mut attempts = 1;
         loop {
             let reply = self.client.check(&RequestId::fresh(), stack).await?;
-            let timed_out = |failure: &v1::CheckFailure| failure.message.contains("timed out");
+            let timed_out = |failure: &v1::CheckFailure| match failure.code.as_str() {
+                // Members before 0.2.0 send no codes.
+                "" => failure.message.contains("timed out"),
+                code => code == anneal_client::codes::READ_TIMED_OUT,
+            };
             let retry = self.settings.writes_per_step.is_some()
                 && attempts < CHECK_ATTEMPTS
                 && reply.drifts.is_empty()

@@ -1,6 +1,10 @@
 //! Watchers: of all stacks or of one, of one member or of any, some slow, some broken off again and again. They write down
 //! what the stream itself says, before any client could put it in order; one uses the client library, as people do.
 
+use anneal_statemachine::{
+    event::EventKind,
+    message::{Message, stored},
+};
 use std::time::Duration;
 
 use anneal_client::{
@@ -51,7 +55,20 @@ pub(super) struct Watcher {
     pub(super) idle_connection: Option<Channel>,
 }
 
+/// Returns an event's code and text. Members before 0.2.0 send the stored text instead, which is
+/// decoded here so that an event compares equal whichever release reported it.
+fn coded(event: &v1::Event) -> (String, String) {
+    let kind = EventKind::ALL.iter().find(|kind| kind.word() == event.kind);
+    let message = match kind {
+        Some(kind) if event.code.is_empty() => stored::decode(*kind, &event.text),
+        None if event.kind == "found" => Message::ExternalObjectFound,
+        _ => return (event.code.clone(), event.text.clone()),
+    };
+    (message.code().to_owned(), message.to_string())
+}
+
 pub(super) fn event(event: &v1::Event) -> Event {
+    let (code, text) = coded(event);
     Event {
         index: event.index,
         sequence: event.sequence,
@@ -60,7 +77,8 @@ pub(super) fn event(event: &v1::Event) -> Event {
         stack: event.stack.clone(),
         resource: event.resource.clone(),
         kind: event.kind.clone(),
-        text: event.text.clone(),
+        code,
+        text,
     }
 }
 

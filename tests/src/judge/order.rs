@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use anneal_client::codes::DELETED_BEFORE_REPLACEMENT;
+
 use super::{Beginning, Event, calls, is_by_provider};
 use crate::cloud::{Body, Did, Happened, Record};
-
-/// So begins what is told of an instance that is deleted although others refer to it, as its successor can't be made before.
-const MAKES_WAY: &str = "makes way for its successor";
 
 /// Effects that came too early or too late. What was removed by hand excuses both; that the cluster had said before that
 /// it is to make way excuses the removal of what was made before that was said. Nothing waits for those who refer to it since a
@@ -18,7 +17,7 @@ pub fn out_of_order<'a>(
 ) -> Vec<String> {
     let mut ways: BTreeMap<(&str, &str), BTreeSet<u64>> = BTreeMap::new();
     for event in events {
-        if event.kind == "replacing" && event.text.starts_with(MAKES_WAY) {
+        if event.kind == "replacing" && event.code == DELETED_BEFORE_REPLACEMENT {
             let whose = (event.stack.as_str(), event.resource.as_str());
             ways.entry(whose).or_default().insert(event.index);
         }
@@ -142,7 +141,7 @@ mod tests {
             stack: "s".to_owned(),
             resource: resource.to_owned(),
             kind: "replacing".to_owned(),
-            text: format!("{MAKES_WAY}, though r2 still referred to it"),
+            code: DELETED_BEFORE_REPLACEMENT.to_owned(),
             ..Event::default()
         };
         assert_eq!(judged(&journal, &[said(12, "r")]), [""; 0]);

@@ -146,7 +146,7 @@ fn what_was_made_after_the_backup_is_taken_over_and_not_made_again() {
     assert!(
         waited
             .out
-            .contains("nothing runs now: the whole cluster is paused"),
+            .contains("nothing runs now: the cluster is paused"),
         "{}{}",
         waited.out,
         waited.err

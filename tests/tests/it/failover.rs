@@ -189,7 +189,7 @@ fn what_waits_for_a_signal_or_at_a_hook_goes_on_after_every_member_was_killed() 
             is_so.then_some(()).ok_or_else(|| shown.to_string())
         });
     };
-    waits("wait", "waits for a signal");
+    waits("wait", "waiting for a signal");
     let leader = cluster.leader();
     cluster.members[leader].kill();
     let signal = [
@@ -201,7 +201,7 @@ fn what_waits_for_a_signal_or_at_a_hook_goes_on_after_every_member_was_killed() 
         "{\"data\": 1}",
     ];
     eventually("it is signalled", PATIENCE, || anneal.json(&signal));
-    waits("app", "waits at the hook");
+    waits("app", "hook to be cleared");
     cluster.members[leader].restart();
     for member in &mut cluster.members {
         member.kill();
@@ -209,7 +209,7 @@ fn what_waits_for_a_signal_or_at_a_hook_goes_on_after_every_member_was_killed() 
     for member in &mut cluster.members {
         member.restart();
     }
-    waits("app", "waits at the hook");
+    waits("app", "hook to be cleared");
     anneal.ok(&[
         "resource",
         "clear-hook",

@@ -85,7 +85,7 @@ fn the_same_object_at_the_same_url_is_still_a_conflict() {
         &cluster,
         "second",
         json!({"user": fixed}),
-        "its id 7 is held",
+        "physical id 7 is held",
     );
     delete(&cluster, "second");
     assert_eq!(service.names(), ["fixed"]);

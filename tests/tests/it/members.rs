@@ -302,7 +302,7 @@ resources: {{made: {{type: 'Anneal::File', properties: {{path: {file:?}, content
     });
     eventually("it says why nothing happens", PATIENCE, || {
         let why = anneal.json(&["stack", "explain", "shop"])?.to_string();
-        match why.contains("out of service") {
+        match why.contains("every eligible engine is drained") {
             true => Ok(()),
             false => Err(why),
         }

@@ -144,6 +144,7 @@ fn check(
                 severity: "error".into(),
                 source: gathered.document.name.clone(),
                 message: refused.to_string(),
+                code: anneal_template::ProblemCode::InvalidDocument.to_string(),
                 ..v1::Problem::default()
             };
             add(problems, vec![problem]);

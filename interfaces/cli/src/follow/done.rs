@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 
 use anneal_client::{Goal, v1};
 
+use crate::output::classify;
+
 /// Resources remembered by name; of more, only the number is told.
 const REMEMBERED: usize = 10_000;
-/// What the event of an object that was there before begins with.
-const TAKEN_OVER: &str = "taken over";
+
 /// Names said of each kind.
 const NAMED: usize = 5;
 
@@ -36,7 +37,7 @@ impl Became {
 
     fn of(event: &v1::Event) -> Option<Self> {
         Some(match event.kind.as_str() {
-            "created" if event.text.starts_with(TAKEN_OVER) => Self::TakenOver,
+            "created" if classify::is_import(event) => Self::TakenOver,
             "created" => Self::Created,
             "updated" => Self::Updated,
             "replacing" => Self::Replaced,

@@ -272,7 +272,7 @@ async fn failed(call: &Call, session: &Session, change: &Change<'_>, seen: v1::S
     let mut message = format!("{}: failed", change.stack);
     let reason = match failures.is_empty() {
         true => seen.reason,
-        false => besides(&seen.reason),
+        false => output::classify::reason_without_resources(&seen),
     };
     if !reason.is_empty() {
         message.push_str(&format!(": {}", text::indented(&reason, 2)));
@@ -292,25 +292,9 @@ async fn failed(call: &Call, session: &Session, change: &Change<'_>, seen: v1::S
     Err(Failure::StackFailed(message))
 }
 
-/// A stack's reason without the names of what failed, which are told with theirs.
-fn besides(reason: &str) -> String {
-    let is_named = |part: &&str| part.starts_with("failed: ") || part.starts_with("on hold, ");
-    let parts: Vec<&str> = reason.split("; ").filter(|part| !is_named(part)).collect();
-    parts.join("; ")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn what_failed_is_not_named_twice() {
-        assert_eq!(besides("failed: a, b"), "");
-        assert_eq!(
-            besides("the stack is halted by a failure; failed: a"),
-            "the stack is halted by a failure"
-        );
-    }
 
     #[test]
     fn a_hint_never_undoes_what_was_asked_for() {

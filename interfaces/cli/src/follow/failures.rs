@@ -7,7 +7,7 @@ use std::collections::HashMap;
 
 use anneal_client::{Client, Read, StackName, v1};
 
-use crate::output::text;
+use crate::output::{classify, text};
 
 /// Causes that are told; the rest is a listing of its own.
 const TOLD: usize = 20;
@@ -59,7 +59,7 @@ impl Failures {
 
     fn resource(&mut self, resource: v1::Resource) {
         let phase = resource.phase.replace('_', " ");
-        let why = match resource.reason.starts_with(&phase) {
+        let why = match classify::reason_states_failure(&resource) {
             true => resource.reason,
             false => format!("{phase}: {}", resource.reason),
         };

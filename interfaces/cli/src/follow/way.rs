@@ -116,6 +116,7 @@ impl Way {
 /// Whether a new revision goes back to an earlier one. Members of the first release only say so in words.
 fn goes_back(event: &v1::Event) -> bool {
     match event.revision {
+        // FROZEN: the text of release `ece02ab`.
         0 => event.text.contains("back to revision"),
         _ => event.back_to > 0,
     }

@@ -8,6 +8,7 @@ use anneal_client::v1;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
+use super::coded::{Coded, Reason};
 use super::{seen, text};
 
 /// What stands for a masked value.
@@ -50,6 +51,8 @@ pub(crate) struct Stack {
     revision: u64,
     status: String,
     reason: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    reason_details: Vec<Coded>,
     counts: Counts,
     outputs: Map<String, Value>,
     output_errors: BTreeMap<String, String>,
@@ -69,6 +72,7 @@ impl Stack {
             revision: stack.revision,
             status: stack.status,
             reason: some(stack.reason),
+            reason_details: Coded::list(stack.reason_details),
             counts: stack.counts.unwrap_or_default().into(),
             output_errors: output_errors(&stack.outputs),
             outputs: outputs(stack.outputs, show_secrets),
@@ -110,6 +114,8 @@ pub(crate) struct Resource {
     desired_revision: u64,
     observed: String,
     reason: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    reason_details: Vec<Coded>,
     requires: Vec<String>,
     required_by: Vec<String>,
     attributes: Map<String, Value>,
@@ -126,6 +132,7 @@ impl Resource {
             desired_revision: resource.desired_revision,
             observed: resource.observed,
             reason: some(resource.reason),
+            reason_details: Coded::list(resource.reason_details),
             requires: resource.requires,
             required_by: resource.required_by,
             attributes: resource
@@ -155,6 +162,8 @@ pub(crate) struct Deposed {
     physical_id: Option<String>,
     observed: String,
     reason: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    reason_details: Vec<Coded>,
 }
 
 impl ResourceDetail {
@@ -170,6 +179,7 @@ impl ResourceDetail {
                     physical_id: some(deposed.physical_id),
                     observed: deposed.observed,
                     reason: some(deposed.reason),
+                    reason_details: Coded::list(deposed.reason_details),
                 })
                 .collect(),
         }
@@ -187,6 +197,8 @@ pub(crate) struct Event {
     text: String,
     revision: Option<u64>,
     back_to: Option<u64>,
+    #[serde(flatten)]
+    coded: Option<Coded>,
 }
 
 impl From<v1::Event> for Event {
@@ -198,6 +210,7 @@ impl From<v1::Event> for Event {
             resource: some(event.resource),
             kind: event.kind,
             text: event.text,
+            coded: Coded::new(event.code, event.arguments),
             revision: (event.revision > 0).then_some(event.revision),
             back_to: (event.back_to > 0).then_some(event.back_to),
         }
@@ -417,6 +430,8 @@ pub(crate) struct Problem {
     field: String,
     message: String,
     suggestion: Option<String>,
+    #[serde(flatten)]
+    coded: Option<Coded>,
 }
 
 impl From<v1::Problem> for Problem {
@@ -429,6 +444,7 @@ impl From<v1::Problem> for Problem {
             field: problem.field,
             message: problem.message,
             suggestion: some(problem.suggestion),
+            coded: Coded::new(problem.code, problem.arguments),
         }
     }
 }
@@ -463,6 +479,8 @@ pub(crate) struct Difference {
 pub(crate) struct CheckFailure {
     resource: String,
     message: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    code: String,
 }
 
 impl From<v1::CheckReply> for Check {
@@ -477,6 +495,7 @@ impl From<v1::CheckReply> for Check {
                 .map(|failure| CheckFailure {
                     resource: failure.resource,
                     message: failure.message,
+                    code: failure.code,
                 })
                 .collect(),
         }
@@ -527,6 +546,8 @@ impl From<v1::GraphNode> for GraphNode {
 pub(crate) struct Explanation {
     status: String,
     reasons: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    reason_details: Vec<Reason>,
     blockers: Vec<String>,
 }
 
@@ -535,6 +556,7 @@ impl From<v1::ExplainReply> for Explanation {
         Self {
             status: reply.status,
             reasons: reply.reasons,
+            reason_details: reply.reason_details.into_iter().map(Reason::from).collect(),
             blockers: reply.blockers,
         }
     }

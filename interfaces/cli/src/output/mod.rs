@@ -3,6 +3,8 @@
 //! Knows the client API's messages and nothing of how they were got.
 
 pub(crate) mod access;
+pub(crate) mod classify;
+mod coded;
 pub(crate) mod columns;
 mod difference;
 pub(crate) mod dot;

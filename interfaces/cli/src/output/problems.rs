@@ -68,6 +68,8 @@ pub(crate) fn unlisted(more: usize) -> Option<v1::Problem> {
             "{} not listed",
             super::text::number(more as u64, "more error")
         ),
+        code: anneal_template::ProblemCode::ProblemsOmitted.to_string(),
+        arguments: [("count".to_owned(), more.to_string())].into(),
         ..Default::default()
     })
 }

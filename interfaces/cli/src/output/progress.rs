@@ -323,7 +323,7 @@ fn is_worth_a_line(event: &v1::Event) -> bool {
     match event.kind.as_str() {
         "failed" | "on_hold" | "halted" | "drifted" | "unknown" | "retrying" => true,
         // A provider remarks something.
-        "created" | "updated" => event.text.starts_with("done; "),
+        "created" | "updated" => super::classify::has_remark(event),
         _ => false,
     }
 }

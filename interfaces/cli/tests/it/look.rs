@@ -151,7 +151,10 @@ fn what_is_only_reported_is_said_to_be_left_as_it_is() {
     fs::write(here.join("note"), "somebody's words").expect("it is there");
     let told = up().stderr;
     assert!(told.contains("note is not as declared"), "{told}");
-    assert!(told.contains("1 drifted, which is only reported"), "{told}");
+    assert!(
+        told.contains("1 drifted (reported, not repaired)"),
+        "{told}"
+    );
     let note = fs::read_to_string(here.join("note")).expect("it is there");
     assert_eq!(note, "somebody's words");
 }

@@ -164,7 +164,7 @@ resources:
     let first = anneal_in(here, &up);
     assert_eq!(first.code, 0, "{}{}", first.stdout, first.stderr);
     assert!(!first.stdout.contains("created"), "{}", first.stdout);
-    for told in ["f is not as declared", "1 drifted, which is only reported"] {
+    for told in ["f is not as declared", "1 drifted (reported, not repaired)"] {
         assert!(first.stderr.contains(told), "{}", first.stderr);
     }
     let down = anneal_in(here, &["down", "shop"]);

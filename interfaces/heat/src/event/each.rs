@@ -126,6 +126,7 @@ impl Telling {
                 time_ms: with.event.time_ms,
                 kind: String::new(),
                 text: String::new(),
+                code: String::new(),
                 ..last
             },
         });

@@ -3,14 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_proto::v1;
+use anneal_proto::{codes, v1};
 
 use super::{OWN, Of, SLOTS, Told, beside};
 use crate::{
     call::Call,
     failure::Failure,
     nested::Stack,
-    words::{State, TIMEOUT_HAS_PASSED, because, cancelled, stack_reason},
+    words::{State, because, cancelled, stack_reason},
 };
 
 /// Those of a whole stack's events, oldest first, that are asked for, with what nested stacks tell. `depth`: so many levels of nested stacks are told with those of the stack.
@@ -94,7 +94,7 @@ struct Open {
     /// The last event in it.
     last: Told,
     /// Resources that have failed since, and why.
-    failed: BTreeMap<String, String>,
+    failed: BTreeMap<String, v1::CodedMessage>,
 }
 
 /// Goes through events, oldest first.
@@ -120,7 +120,7 @@ impl Telling {
         }
         let resource = &told.event.resource;
         if told.state.has_failed() && self.failed.is_none() {
-            self.failed = Some(because(resource, &told.event.text));
+            self.failed = Some(because(resource, &told.event.message()));
         }
         if self.known.contains(&format!("{resource}/")) {
             return;
@@ -148,7 +148,7 @@ impl Telling {
             if told.state.has_failed() {
                 told.reason = match &self.failed {
                     _ if told.event.kind == "cancelled" => cancelled(&told.state),
-                    Some(failed) if told.event.text != TIMEOUT_HAS_PASSED => {
+                    Some(failed) if told.event.code != codes::STACK_TIMED_OUT => {
                         stack_reason(&told.state, failed)
                     }
                     _ => told.reason,
@@ -187,7 +187,7 @@ impl Telling {
         open.last = told.clone();
         let own = told.event.resource[path.len()..].to_owned();
         match told.state.has_failed() {
-            true => open.failed.insert(own, told.event.text.clone()),
+            true => open.failed.insert(own, told.event.message()),
             false => open.failed.remove(&own),
         };
     }
@@ -202,7 +202,7 @@ impl Telling {
             };
             let state = State::new(&open.action, status);
             let why = open.failed.iter().next();
-            let why = why.map(|(name, why)| (name.as_str(), why.as_str()));
+            let why = why.map(|(name, why)| (name.as_str(), why));
             // What is further in ends before.
             self.tell(&path, &open.last, SLOTS - 2 * level, &state, why);
         }
@@ -210,7 +210,14 @@ impl Telling {
 
     /// Says the same of a nested stack and of the resource that it is in the stack around it.
     /// `why`: what has failed in it, and why.
-    fn tell(&mut self, path: &str, at: &Told, own: u64, state: &State, why: Option<(&str, &str)>) {
+    fn tell(
+        &mut self,
+        path: &str,
+        at: &Told,
+        own: u64,
+        state: &State,
+        why: Option<(&str, &v1::CodedMessage)>,
+    ) {
         let resource = path.trim_end_matches('/');
         let name = resource.rsplit('/').next().unwrap_or_default();
         let outer_why = why.map(|(inner, why)| because(&format!("{name}/{inner}"), why));
@@ -221,6 +228,7 @@ impl Telling {
                 resource: resource.to_owned(),
                 kind: String::new(),
                 text: String::new(),
+                code: String::new(),
                 ..at.event.clone()
             },
             state: state.clone(),

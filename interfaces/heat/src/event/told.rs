@@ -1,8 +1,8 @@
 //! One event of the cluster in Heat's words.
 
-use anneal_proto::v1;
+use anneal_proto::{codes, v1};
 
-use crate::words::{State, because, stack_reason};
+use crate::words::{State, because, coded_stack_reason, stack_reason};
 
 /// An event as Heat tells it.
 #[derive(Clone)]
@@ -112,37 +112,32 @@ fn beginning(state: &State, mut event: v1::Event) -> Told {
 
 /// What is said of most events of resources.
 pub(super) const CHANGED: &str = "state changed";
-/// What begins the text about an object that a person has marked,
-const NOT_WELL: &str = "a person says that it is not well";
-/// and about one that is well all the same. Their own words come next.
-const WELL_AFTER_ALL: &str = "a person says that it is well after all";
 
 fn reason(event: &v1::Event, state: &State) -> String {
     if event.resource.is_empty() {
-        return stack_reason(state, &event.text);
+        return coded_stack_reason(state, &event.code, &event.text);
     }
-    let marked = event.text.strip_prefix(NOT_WELL);
-    if let Some(said) = marked.or_else(|| event.text.strip_prefix(WELL_AFTER_ALL)) {
-        return said.strip_prefix(": ").unwrap_or(CHANGED).to_owned();
+    let argument = |name| event.argument(name).unwrap_or_default();
+    match &*event.code {
+        codes::MARKED_HEALTHY | codes::MARKED_UNHEALTHY => {
+            event.argument("reason").unwrap_or(CHANGED).to_owned()
+        }
+        codes::HOOK_REACHED => {
+            let (action, hook) = (argument("action"), argument("hook"));
+            format!("{action} paused until Hook {hook} is cleared")
+        }
+        codes::HOOK_CLEARED => format!("Hook {} is cleared", argument("hook")),
+        _ if state.has_failed() => {
+            let own = event.resource.rsplit('/').next().unwrap_or_default();
+            because(own, &event.message())
+        }
+        _ => CHANGED.to_owned(),
     }
-    if state.has_failed() {
-        let own = event.resource.rsplit('/').next().unwrap_or_default();
-        return because(own, &event.text);
-    }
-    match is_about_hook(event) {
-        // It says at which hook.
-        true => event.text.clone(),
-        false => CHANGED.to_owned(),
-    }
-}
-
-fn is_about_hook(event: &v1::Event) -> bool {
-    matches!(&*event.kind, "at_hook" | "hook_cleared")
 }
 
 /// What a resource is in while it waits at a hook: what it was before.
 fn at_hook(event: &v1::Event) -> State {
-    match event.text.contains("pre-create") {
+    match event.argument("hook") == Some("pre-create") {
         true => State::new("init", "complete"),
         false => State::new("create", "complete"),
     }
@@ -174,7 +169,7 @@ fn state(event: &v1::Event) -> Option<State> {
             State::new(&event.action, "in_progress")
         }
         "signalled" => State::new("signal", "complete"),
-        "drifted" if event.text.starts_with(WELL_AFTER_ALL) => State::new("check", "complete"),
+        "drifted" if event.code == codes::MARKED_HEALTHY => State::new("check", "complete"),
         "gone" | "drifted" => State::new("check", "failed"),
         "at_hook" | "hook_cleared" => at_hook(event),
         _ => return None,
@@ -222,20 +217,27 @@ mod tests {
 
     #[test]
     fn what_a_person_says_of_an_object_is_told_in_their_words() {
-        let said = |text: &str| {
+        let said = |code: &str, reason: &str| {
             let event = v1::Event {
                 resource: "a".to_owned(),
                 kind: "drifted".to_owned(),
-                text: text.to_owned(),
+                code: code.to_owned(),
+                arguments: [("reason".to_owned(), reason.to_owned())].into(),
                 ..Default::default()
             };
             let told = in_words(event).remove(0);
             (told.state.text(), told.reason)
         };
         let expect = |state: &str, reason: &str| (state.to_owned(), reason.to_owned());
-        let tired = format!("{NOT_WELL}: tired");
-        assert_eq!(said(&tired), expect("CHECK_FAILED", "tired"));
-        let rested = format!("{WELL_AFTER_ALL}: rested");
-        assert_eq!(said(&rested), expect("CHECK_COMPLETE", "rested"));
+
+        assert_eq!(
+            said(codes::MARKED_UNHEALTHY, "tired"),
+            expect("CHECK_FAILED", "tired")
+        );
+
+        assert_eq!(
+            said(codes::MARKED_HEALTHY, "rested"),
+            expect("CHECK_COMPLETE", "rested")
+        );
     }
 }

@@ -1,29 +1,11 @@
 //! What is wrong, in the words that programs written for Heat look for. What has none of these stays as it was said.
 
 use anneal_proto::v1::Problem;
-
-/// What begins the message about resources that need each other.
-const CIRCLE: &str = "resources need each other in a circle: ";
-
-/// Whether it is about resources that need each other.
-pub(super) fn is_circle(problem: &Problem) -> bool {
-    problem.message.starts_with(CIRCLE)
-}
-
-/// Whether it is about a reference to a resource that is not there, which says itself where it is.
-pub(super) fn is_reference(problem: &Problem) -> bool {
-    problem.message.starts_with("unknown resource \"")
-}
+use anneal_template::ProblemCode;
 
 /// The message, without its place.
 pub(super) fn in_words(problem: &Problem) -> String {
-    let message = problem.message.as_str();
-    let said = of_group(message)
-        .map(str::to_owned)
-        .or_else(|| circle(message))
-        .or_else(|| unknown(message, &problem.field))
-        .or_else(|| misfit(message));
-    let said = said.unwrap_or_else(|| message.to_owned());
+    let said = heat_text(problem).unwrap_or_else(|| problem.message.clone());
     match problem.suggestion.as_str() {
         "" => said,
         word if said.ends_with('.') => format!("{said} Did you mean {word}?"),
@@ -31,81 +13,67 @@ pub(super) fn in_words(problem: &Problem) -> String {
     }
 }
 
-/// What is said of the sizes of a scaled group.
-fn of_group(message: &str) -> Option<&'static str> {
-    match message {
-        "it is more than `max_size`" => Some("MinSize can not be greater than MaxSize"),
-        _ if message.starts_with("must be from `min_size` to `max_size`") => {
-            Some("DesiredCapacity must be between MinSize and MaxSize")
+/// Renders Heat's text for a problem, if Heat has one.
+fn heat_text(problem: &Problem) -> Option<String> {
+    let name = problem.argument("name");
+    Some(match ProblemCode::parse(&problem.code)? {
+        ProblemCode::MinSizeAboveMaxSize => "MinSize can not be greater than MaxSize".to_owned(),
+        ProblemCode::DesiredCapacityOutOfRange => {
+            "DesiredCapacity must be between MinSize and MaxSize".to_owned()
         }
-        _ => None,
-    }
-}
-
-fn circle(message: &str) -> Option<String> {
-    let names = message.strip_prefix(CIRCLE)?;
-    Some(format!("Circular Dependency Found: {names}"))
-}
-
-/// A name that is not known, or missing: it stands in quotes.
-fn unknown(message: &str, field: &str) -> Option<String> {
-    let (begin, rest) = message.split_once('"')?;
-    let (name, end) = rest.split_once('"')?;
-    Some(match (begin, end) {
-        ("unknown resource type ", _) => {
-            format!("The Resource Type ({name}) could not be found.")
+        ProblemCode::UpdatePolicyExceedsTimeout => {
+            "The current update policy will result in stack update timeout.".to_owned()
         }
-        ("unknown resource ", "") => {
-            let place = field.strip_prefix("resources.").unwrap_or(field);
-            let function = place.rsplit('.').next().unwrap_or_default();
-            let place = match function.starts_with("get_") || function == "Ref" {
-                true => place.trim_end_matches(function).trim_end_matches('.'),
-                false => place,
-            };
-            let place = place.replacen(".properties", ".Properties", 1);
+        ProblemCode::DependencyCycle => {
+            format!("Circular Dependency Found: {}", problem.argument("cycle")?)
+        }
+        ProblemCode::UnknownResourceType => {
+            format!("The Resource Type ({}) could not be found.", name?)
+        }
+        ProblemCode::UnknownResource => {
+            let (name, place) = (name?, reference_place(&problem.field));
             format!("The specified reference \"{name}\" (in {place}) is incorrect.")
         }
-        ("unknown property ", "") => format!("Unknown Property {name}"),
-        ("the property ", " is required") => format!("Property {name} not assigned"),
+        ProblemCode::UnknownProperty => format!("Unknown Property {}", name?),
+        ProblemCode::MissingProperty => format!("Property {} not assigned", name?),
+        ProblemCode::ConstraintViolated => misfit(problem)?,
         _ => return None,
     })
+}
+
+/// Converts the path of a reference to Heat's notation, which omits the function.
+fn reference_place(field: &str) -> String {
+    let place = field.strip_prefix("resources.").unwrap_or(field);
+    let function = place.rsplit('.').next().unwrap_or_default();
+    let place = match function.starts_with("get_") || function == "Ref" {
+        true => place.trim_end_matches(function).trim_end_matches('.'),
+        false => place,
+    };
+    place.replacen(".properties", ".Properties", 1)
 }
 
 /// A value that breaks a constraint.
-fn misfit(message: &str) -> Option<String> {
-    let (value, constraint) = message.split_once(" does not satisfy ")?;
-    let (kind, rule) = constraint.split_once(": ")?;
+fn misfit(problem: &Problem) -> Option<String> {
     // What the template says of a constraint stands in place of it.
-    let described = rule
-        .strip_suffix(')')
-        .and_then(|rule| rule.rsplit_once(" ("));
-    if let Some((_, description)) = described.filter(|_| kind != "allowed_pattern") {
+    if let Some(description) = problem.argument("description") {
         return Some(description.to_owned());
     }
-    Some(match kind {
-        "range" => format!("{value} is out of range ({})", bounds(rule)?),
+    let value = problem.argument("value")?;
+    Some(match problem.argument("constraint")? {
+        "range" => {
+            let [min, max] = ["min", "max"].map(|name| problem.argument(name).unwrap_or("None"));
+            format!("{value} is out of range (min: {min}, max: {max})")
+        }
         "allowed_values" => {
-            let allowed = rule.replace('"', "");
+            let allowed = problem.argument("allowed")?.replace('"', "");
             format!("{value} is not an allowed value [{allowed}]")
         }
-        "allowed_pattern" => format!("{value} does not match pattern \"{rule}\""),
+        "allowed_pattern" => {
+            let pattern = problem.argument("pattern")?;
+            format!("{value} does not match pattern \"{pattern}\"")
+        }
         _ => return None,
     })
-}
-
-fn bounds(rule: &str) -> Option<String> {
-    let between = rule.strip_prefix("between ");
-    let (min, max) = match between.and_then(|bounds| bounds.split_once(" and ")) {
-        Some(both) => both,
-        None => match (
-            rule.strip_prefix("at least "),
-            rule.strip_prefix("at most "),
-        ) {
-            (Some(min), _) => (min, "None"),
-            (None, max) => ("None", max?),
-        },
-    };
-    Some(format!("min: {min}, max: {max}"))
 }
 
 #[cfg(test)]
@@ -114,46 +82,67 @@ mod tests {
 
     #[test]
     fn programs_find_the_words_that_they_look_for() {
+        let coded = |code: ProblemCode| code.message("");
+        let named = |code, name| coded(code).with("name", name);
+        let violated = |value, constraint| {
+            coded(ProblemCode::ConstraintViolated)
+                .with("value", value)
+                .with("constraint", constraint)
+        };
         let cases = [
-            ("unknown property \"a\"", "Unknown Property a"),
-            ("the property \"a\" is required", "Property a not assigned"),
             (
-                "unknown resource type \"T\"",
+                named(ProblemCode::UnknownProperty, "a"),
+                "Unknown Property a",
+            ),
+            (
+                named(ProblemCode::MissingProperty, "a"),
+                "Property a not assigned",
+            ),
+            (
+                named(ProblemCode::UnknownResourceType, "T"),
                 "The Resource Type (T) could not be found.",
             ),
             (
-                "0 does not satisfy range: between 1 and 512",
+                violated("0", "range").with("min", 1).with("max", 512),
                 "0 is out of range (min: 1, max: 512)",
             ),
             (
-                "0 does not satisfy range: at least 1",
+                violated("0", "range").with("min", 1),
                 "0 is out of range (min: 1, max: None)",
             ),
             (
-                "\"c\" does not satisfy allowed_values: \"a\", \"b\"",
+                violated("\"c\"", "allowed_values").with("allowed", "\"a\", \"b\""),
                 "\"c\" is not an allowed value [a, b]",
             ),
             (
-                "\"c\" does not satisfy allowed_values: \"a\" (only a)",
+                violated("\"c\"", "allowed_values").described(Some("only a")),
                 "only a",
             ),
             (
-                "unknown resource \"b\"",
+                named(ProblemCode::UnknownResource, "b"),
                 "The specified reference \"b\" (in a.Properties.value) is incorrect.",
             ),
             (
-                "resources need each other in a circle: a → b → a",
+                coded(ProblemCode::DependencyCycle).with("cycle", "a → b → a"),
                 "Circular Dependency Found: a → b → a",
             ),
             (
-                "must be from `min_size` to `max_size`: from 1 to 5",
+                coded(ProblemCode::DesiredCapacityOutOfRange),
                 "DesiredCapacity must be between MinSize and MaxSize",
             ),
-            ("something \"else\" is wrong", "something \"else\" is wrong"),
+            (
+                "something \"else\" is wrong".into(),
+                "something \"else\" is wrong",
+            ),
         ];
         for (message, said) in cases {
             let problem = Problem {
-                message: message.to_owned(),
+                message: message.text,
+                code: message
+                    .code
+                    .map(|code| code.to_string())
+                    .unwrap_or_default(),
+                arguments: message.arguments,
                 field: "resources.a.properties.value.get_resource".to_owned(),
                 ..Default::default()
             };

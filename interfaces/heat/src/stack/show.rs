@@ -1,6 +1,6 @@
 //! A stack as Heat shows it.
 
-use anneal_proto::v1;
+use anneal_proto::{codes, v1};
 use serde_json::{Value, json};
 
 use super::output;
@@ -36,7 +36,11 @@ async fn reason(call: &Call, stack: &Stack) -> Result<String, Failure> {
     if !state.has_failed() {
         return Ok(stack_reason(state, &stack.reason));
     }
-    if stack.reason.starts_with(words::TIMEOUT_HAS_PASSED) {
+    if stack
+        .reason_details
+        .first()
+        .is_some_and(|first| first.code == codes::STACK_TIMED_OUT)
+    {
         return Ok(words::TIMED_OUT.to_owned());
     }
     if stack.status == "paused" {
@@ -48,8 +52,14 @@ async fn reason(call: &Call, stack: &Stack) -> Result<String, Failure> {
     };
     Ok(match failed {
         Some(failed) => stack_reason(&failed.0, &failed.1),
-        None => stack_reason(state, &stack.reason),
+        None => own_reason(stack),
     })
+}
+
+/// Returns the reason that follows from the stack alone, without reading its resources.
+fn own_reason(stack: &Stack) -> String {
+    let code = words::last_code(&stack.reason_details);
+    words::coded_stack_reason(&stack.state, code, &stack.reason)
 }
 
 /// The same of a nested stack.
@@ -77,11 +87,11 @@ async fn first_failed(call: &Call, stack: &Stack) -> Result<Option<(State, Strin
         return Ok(None);
     }
     // The reason names the first ones.
-    let names = stack
-        .reason
-        .split_once("failed: ")
-        .map_or("", |(_, names)| names);
-    let name = names.split([',', ';']).next().unwrap_or_default().trim();
+    let mut details = stack.reason_details.iter();
+    let failed = details.find(|detail| detail.code == codes::RESOURCES_FAILED);
+    let Some(name) = failed.and_then(|failed| failed.argument("first")) else {
+        return Ok(None);
+    };
     let asked = v1::ResourceRef {
         stack: Some(stack.reference()),
         name: name.to_owned(),
@@ -96,7 +106,7 @@ async fn first_failed(call: &Call, stack: &Stack) -> Result<Option<(State, Strin
 
 /// A stack as lists have it.
 pub(crate) fn summary(call: &Call, stack: &Stack) -> Object {
-    summary_because(call, stack, &stack_reason(&stack.state, &stack.reason))
+    summary_because(call, stack, &own_reason(stack))
 }
 
 fn summary_because(call: &Call, stack: &Stack, reason: &str) -> Object {

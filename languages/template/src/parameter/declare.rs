@@ -7,6 +7,7 @@ use super::{Declaration, KINDS, ParameterConstraint, ParameterKind};
 use crate::literal::Reporter;
 use crate::misread::Misread;
 use crate::tree::{Entry, NodeKind, NodeRef};
+use anneal_definition::ProblemCode;
 
 const KEYS: &[&str] = &[
     "type",
@@ -448,7 +449,8 @@ fn check_member<'t>(
         return;
     };
     if !declared.iter().any(|parameter| parameter.name == word) {
-        reporter.unknown(
+        reporter.unknown_as(
+            ProblemCode::UnknownParameter,
             name,
             path,
             "parameter",

@@ -15,6 +15,7 @@ use crate::coercion::{flag_of, number_of};
 use crate::constraint;
 use crate::misread::Misread;
 use crate::scalar::{self, Scalar};
+use anneal_definition::{ProblemCode, ProblemMessage};
 
 /// A value that someone gave, and where.
 #[derive(Clone, Debug)]
@@ -147,6 +148,9 @@ pub(crate) fn resolve_into(
                     "it has no value: give it one with -p {name}=VALUE or in an environment, or declare a default"
                 );
                 let path = format!("parameters.{name}");
+                let message = ProblemCode::MissingParameter
+                    .message(message)
+                    .with("name", name);
                 collector.error(template, declaration.position, path, message);
             }
             parameters.set(name.clone(), None);
@@ -185,6 +189,9 @@ pub(crate) fn resolve_into(
         .filter(|(name, _)| parameters.get(name).is_none())
     {
         let message = format!("unknown parameter {name:?}");
+        let message = ProblemCode::UnknownParameter
+            .message(message)
+            .with("name", name);
         let position = given.position.unwrap_or_default();
         let path = format!("parameters.{name}");
         collector.unknown_word(
@@ -286,7 +293,7 @@ fn resolve_one(
         position,
         ..
     } = *chosen;
-    let mut problem = |message: String| {
+    let mut problem = |message: ProblemMessage| {
         collector.error(source, position, format!("parameters.{name}"), message);
     };
     let value = match coerced(json, declaration.kind) {
@@ -297,33 +304,28 @@ fn resolve_one(
             } else {
                 shortened(json)
             };
-            problem(format!("{shown} is not {wanted}"));
+            let message = ProblemCode::WrongType.message(format!("{shown} is not {wanted}"));
+            problem(message.with("value", shown));
             return None;
         }
     };
     let weight = value.weight();
     if let Err(exhausted) = budget::spend_bytes(weight) {
-        problem(exhausted.to_string());
+        problem(exhausted.into());
         return None;
     }
     let mut fits = true;
     for item in &declaration.constraints {
-        let Some(misfit) = constraint::misfit(&value, &item.constraint) else {
+        let shown = || match declaration.hidden {
+            true => "the value".to_owned(),
+            false => shortened(&value.to_json()),
+        };
+        let Some(misfit) = constraint::misfit(&value, &item.constraint, shown) else {
             continue;
         };
         budget::spend(0).ok()?;
         fits = false;
-        let shown = if declaration.hidden {
-            "the value".to_owned()
-        } else {
-            shortened(&value.to_json())
-        };
-        let why = item
-            .description
-            .as_ref()
-            .map(|text| format!(" ({text})"))
-            .unwrap_or_default();
-        problem(format!("{shown} {misfit}{why}"));
+        problem(misfit.described(item.description.as_deref()));
     }
     for item in &declaration.constraints {
         let Constraint::Custom(constraint) = &item.constraint else {
@@ -371,7 +373,9 @@ fn check_immutable(
         source,
         position,
         path,
-        "it is immutable: its value cannot change in an update",
+        ProblemCode::ImmutableParameter
+            .message("it is immutable: its value cannot change in an update")
+            .with("name", &declaration.name),
     );
 }
 

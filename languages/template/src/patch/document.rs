@@ -13,6 +13,7 @@ use crate::literal::Reporter;
 use crate::moved::moved;
 use crate::parameter::{self, Given, Parameters};
 use crate::tree::{Entry, NodeKind, NodeRef};
+use anneal_definition::ProblemCode;
 
 const SECTIONS: &[&str] = &["resources", "remove", "moved", "parameters", "outputs"];
 
@@ -193,6 +194,9 @@ impl<'t> Document<'t> {
             if view.type_of(name).is_none() && view.fragment(name).is_none() {
                 let known = std::iter::empty();
                 let message = format!("unknown resource {name:?}");
+                let message = ProblemCode::UnknownResource
+                    .message(message)
+                    .with("name", name);
                 collector.unknown_word(
                     source,
                     node.position(),

@@ -15,6 +15,7 @@ use crate::literal::Reporter;
 use crate::render::{indent, stored_tree, write_entry};
 use crate::source::{finish, read};
 use crate::tree::{Entry, NodeKind, NodeRef, Tree};
+use anneal_definition::ProblemCode;
 
 /// Whether a patch has to be compiled with the whole of its stack.
 pub fn needs_whole(
@@ -78,6 +79,9 @@ fn patched_into(
         if !stored.fragments.contains_key(*name) {
             let known = stored.fragments.keys().map(String::as_str);
             let message = format!("unknown resource {name:?}");
+            let message = ProblemCode::UnknownResource
+                .message(message)
+                .with("name", name);
             let path = "remove".to_owned();
             collector.unknown_word(source, node.position(), path, message, name, known);
         }

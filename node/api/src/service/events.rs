@@ -9,13 +9,14 @@ use anneal_statemachine::{
     StateMachine,
     event::{Event, EventKind},
     id::{StackId, Text},
+    message::Message,
     row::{RevisionRow, RowKey, RowValue},
 };
 use anneal_store::replica::Rows;
 use tonic::{Code, Request, Response, Status};
 
 use super::{
-    Api, found, mask::MASK, operations, redact::redact_watch, resource::is_secret_id,
+    Api, coded::coded, found, mask::MASK, operations, redact::redact_watch, resource::is_secret_id,
     stack::end_word, stacks::Replies, token, under_way::under_way, watch,
 };
 use crate::{
@@ -70,10 +71,15 @@ pub(crate) fn shown(
     let by = made.as_ref().and_then(|made| made.by.as_deref());
     let back_to = made.as_ref().and_then(|made| made.rollback_to);
     let action = event.action;
-    let (kind, text) = match found::is_found(event, rows)? {
-        true => (found::KIND, found::TEXT.to_owned()),
-        false => (event.kind.word(), event.text.clone()),
+    let (kind, message) = match found::is_found(event, rows)? {
+        true => (found::KIND, Message::ExternalObjectFound),
+        false => (event.kind.word(), event.message()),
     };
+    let v1::CodedMessage {
+        code,
+        arguments,
+        text,
+    } = coded(&message);
     Ok(v1::Event {
         index: event.index,
         sequence: event.ordinal,
@@ -85,6 +91,8 @@ pub(crate) fn shown(
             .unwrap_or_default(),
         kind: kind.to_owned(),
         text,
+        code,
+        arguments,
         stack_id: event.stack.map_or(0, |id| id.0),
         revision: event.revision.0,
         back_to: back_to.map_or(0, |revision| revision.0),

@@ -9,6 +9,7 @@ use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
     id::{InstanceId, ResourceId, StackId, Text},
+    message::Message,
     outcome::{Rejection, WaitReason},
     view::Phase,
 };
@@ -16,10 +17,11 @@ use anneal_store::replica::{Replica, Rows};
 use tonic::Status;
 
 use super::{
-    resource::{declared_only, join, words_about},
+    coded::{coded, explained_reason},
+    resource::{declared_only, words_about},
     stack::{reason, worth_a_look},
     stacks::no_stack,
-    wait::{in_words, told},
+    wait::told,
 };
 use crate::status::{refused, storage};
 
@@ -66,9 +68,25 @@ impl Explained {
     fn with_words(mut self, rows: &Rows<'_>) -> std::io::Result<v1::ExplainReply> {
         for (place, resource, current) in self.failed {
             let words = words_about(rows, resource, current)?;
-            join(&mut self.reply.reasons[place], words);
+            let reason = &mut self.reply.reason_details[place];
+            reason.messages.extend(words.as_ref().map(coded));
         }
+        self.reply.reasons = self
+            .reply
+            .reason_details
+            .iter()
+            .map(explained_reason)
+            .collect();
         Ok(self.reply)
+    }
+}
+
+/// Builds an entry about `resource`, or about the requested resource if the name is empty.
+fn about(resource: &str, messages: Vec<v1::CodedMessage>) -> v1::Reason {
+    v1::Reason {
+        messages,
+        resource: resource.to_owned(),
+        ..Default::default()
     }
 }
 
@@ -86,9 +104,12 @@ fn explain_stack(state: &StateMachine, stack: StackId, now_ms: u64) -> Option<Ex
     let mut reasons = Vec::new();
     let whole = reason(state, &view, now_ms);
     if !whole.is_empty() {
-        reasons.push(whole);
+        reasons.push(v1::Reason {
+            is_about_stack: true,
+            ..about("", whole)
+        });
     }
-    let mut found: Vec<(u8, String, String, ResourceId)> = worth_a_look(state, stack)
+    let mut found: Vec<(u8, v1::Reason, String, ResourceId)> = worth_a_look(state, stack)
         .filter_map(|id| {
             let resource = state.resource(id)?;
             let phase = resource.phase.filter(|phase| *phase != Phase::Settled)?;
@@ -96,10 +117,10 @@ fn explain_stack(state: &StateMachine, stack: StackId, now_ms: u64) -> Option<Ex
             let name = resource.name.to_string();
             let why = on_hold(&why, &view.row.name, &name)
                 .unwrap_or_else(|| told(&why, resource.put_back, now_ms));
-            Some((weight(phase), format!("{name}: {why}"), name, id))
+            Some((weight(phase), about(&name, why), name, id))
         })
         .collect();
-    found.sort();
+    found.sort_by_cached_key(|(weighs, why, ..)| (*weighs, explained_reason(why)));
     found.truncate(NAMED);
     let blockers = found.iter().map(|(_, _, name, _)| name.clone()).collect();
     let failed = (reasons.len()..).zip(&found);
@@ -111,23 +132,24 @@ fn explain_stack(state: &StateMachine, stack: StackId, now_ms: u64) -> Option<Ex
     Some(Explained {
         reply: v1::ExplainReply {
             status: view.status.word().to_owned(),
-            reasons,
+            reason_details: reasons,
             blockers,
+            ..Default::default()
         },
         failed,
     })
 }
 
 /// What a person has to type for what nobody else can decide.
-fn on_hold(why: &WaitReason, stack: &str, resource: &str) -> Option<String> {
+fn on_hold(why: &WaitReason, stack: &str, resource: &str) -> Option<Vec<v1::CodedMessage>> {
     let WaitReason::OnHold(instance) = why else {
         return None;
     };
-    let resolve = format!("anneal resource resolve {stack} {resource}");
-    Some(format!(
-        "nobody can tell whether instance {instance} is there (its events say why): look yourself, then `{resolve} --absent`, or \
-         `{resolve} --present=ID`"
-    ))
+    Some(vec![coded(&Message::ResolveRequired {
+        instance: instance.0,
+        stack: stack.into(),
+        resource: resource.into(),
+    })])
 }
 
 /// What a person has to act on comes first, what merely follows from something else last.
@@ -149,8 +171,8 @@ fn explain_declared(state: &StateMachine, stack: StackId, name: &str) -> Option<
     Some(Explained {
         reply: v1::ExplainReply {
             status: resource.phase,
-            reasons: vec![resource.reason],
-            blockers: Vec::new(),
+            reason_details: vec![about("", resource.reason_details)],
+            ..Default::default()
         },
         failed: Vec::new(),
     })
@@ -167,8 +189,8 @@ fn explain_resource(state: &StateMachine, id: ResourceId, now_ms: u64) -> Option
         failed.push((0, id, current(state, id)));
     }
     let stack = &state.stack(view.stack)?.row.name;
-    let mut reasons =
-        vec![on_hold(&why, stack, view.name).unwrap_or_else(|| told(&why, view.put_back, now_ms))];
+    let own = on_hold(&why, stack, view.name).unwrap_or_else(|| told(&why, view.put_back, now_ms));
+    let mut reasons = vec![about("", own)];
     let way = way_to_failure(state, id);
     let blockers = blockers(state, id, way.first().copied());
     // Down to what does not wait for anything else in the stack.
@@ -186,22 +208,23 @@ fn explain_resource(state: &StateMachine, id: ResourceId, now_ms: u64) -> Option
             if matches!(why, WaitReason::Failed { .. }) {
                 failed.push((reasons.len(), next, current(state, next)));
             }
-            reasons.push(format!("{}: {}", below.name, in_words(&why, now_ms)));
+            reasons.push(about(below.name, told(&why, None, now_ms)));
         }
         at = next;
     }
     for deposed in state.deposed(id) {
         let why = state.explain_instance(deposed.id);
-        reasons.extend(why.map(|why| {
-            let why = in_words(&why, now_ms);
-            format!("what it replaces (instance {}): {why}", deposed.id)
+        reasons.extend(why.map(|why| v1::Reason {
+            replaced_instance: deposed.id.0,
+            ..about("", told(&why, None, now_ms))
         }));
     }
     Some(Explained {
         reply: v1::ExplainReply {
             status: view.phase?.word().to_owned(),
-            reasons,
+            reason_details: reasons,
             blockers,
+            ..Default::default()
         },
         failed,
     })

@@ -9,8 +9,6 @@ use anneal_store::replica::Rows;
 
 /// The kind of event that is told in place of `created`.
 pub(super) const KIND: &str = "found";
-/// And its text.
-pub(super) const TEXT: &str = "it is there, and is only read";
 
 /// Whether an event says that such a resource was created. Of what is gone since, that is not known any more.
 ///

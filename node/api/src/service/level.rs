@@ -7,6 +7,7 @@ use anneal_statemachine::{
     StateMachine,
     digest::Digest,
     id::{InstanceId, ResourceId, StackId, Text},
+    message::Message,
     row::{LastAction, ReportedDrift},
     view::Phase,
 };
@@ -15,6 +16,7 @@ use tonic::Status;
 
 use super::{
     Api,
+    coded::{coded, resource_reason, set_failure},
     resource::{Detail, Seen, see, words_about},
     token::{self, ResourcePage},
     whole::of_others,
@@ -136,12 +138,14 @@ impl Api {
             if below.has_mark && below.are_marked {
                 (resource.last_action, resource.last_action_status) =
                     ("check".into(), "failed".into());
-                resource.reason = "marked, to be replaced by the stack's next change".to_owned();
+                resource.reason_details = vec![coded(&Message::ReplacementDeferred)];
+                resource.reason = resource_reason(&resource.reason_details);
             }
         }
         if let Some((name, id, current)) = found.below.and_then(|below| below.failed) {
             let words = words_about(rows, id, current).map_err(storage)?;
-            (resource.failed, resource.failure) = (name.to_string(), words.unwrap_or_default());
+            resource.failed = name.to_string();
+            set_failure(&mut resource, words.as_ref());
         }
         Ok(Some(resource).filter(|resource| resource.nests))
     }

@@ -7,6 +7,7 @@ mod access;
 mod audit;
 mod backup;
 mod cluster;
+mod coded;
 mod events;
 mod explain;
 mod export;
@@ -47,8 +48,8 @@ mod whole;
 
 use std::{path::PathBuf, sync::Arc};
 
-use anneal_planner::submitter::Submitter;
 use anneal_definition::Frontend;
+use anneal_planner::submitter::Submitter;
 use anneal_proto::v1::{
     access_server::AccessServer, cluster_server::ClusterServer, events_server::EventsServer,
     resources_server::ResourcesServer, signals_server::SignalsServer, stacks_server::StacksServer,
@@ -92,6 +93,8 @@ pub(crate) struct Api {
 
 /// The state and settings that the client API receives from its member.
 pub struct Context {
+    /// The template language of all stacks.
+    pub frontend: Arc<dyn Frontend>,
     /// The member's replica.
     pub replica: Replica,
     /// The member's providers.

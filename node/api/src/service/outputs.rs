@@ -1,10 +1,10 @@
 //! Outputs, evaluated when they are asked for, from what the resources report at that moment.
 
+use anneal_definition::{EvaluatedOutput, Evaluator, nested::Inside};
 use anneal_planner::submit::{
     evaluate_for_read,
     values::{Secret, StackValues, present},
 };
-use anneal_definition::{EvaluatedOutput, Evaluator, nested::Inside};
 use anneal_proto::{stored::v1 as stored, v1};
 use anneal_provider::Registry;
 use anneal_statemachine::id::StackId;

@@ -2,24 +2,26 @@
 
 use std::collections::BTreeSet;
 
-use anneal_planner::submit::values::{has_hidden_parameters, is_secret_by_type};
 use anneal_definition::body::external_id;
+use anneal_planner::submit::values::{has_hidden_parameters, is_secret_by_type};
 use anneal_proto::v1;
 use anneal_provider::{Registry, shown_id};
 use anneal_statemachine::{
     StateMachine,
     digest::Digest,
-    event::{Event, EventKind, NOT_WELL, WELL_AFTER_ALL},
+    event::EventKind,
     id::{InstanceId, ResourceId, StackId, Subject, Text},
-    outcome::{StackStops, WaitReason},
+    message::{Message, stored::decode_failure},
+    outcome::WaitReason,
     row::{Action, AttributeRow, InstanceRow, Observed, ReportedDrift, RowKey, RowValue},
     view::{InstanceView, Phase},
 };
 use anneal_store::replica::{Replica, Rows};
 
 use super::{
+    coded::{add_cause, coded, differences, resource_reason, set_failure},
     mask::MASK,
-    wait::{in_words, told},
+    wait::told,
     whole::with_stack,
 };
 
@@ -27,9 +29,6 @@ use super::{
 const NAMED_AT_ONCE: usize = 1000;
 /// Events searched for the one that tells in what a resource differs.
 const EVENTS_SEARCHED: usize = 5000;
-
-/// What the words of a failure end with if an action was not tried, since the environment forbids it.
-const RESTRICTED: &str = "is restricted for resource.";
 
 /// A resource without what stands in rows.
 pub(crate) struct Seen {
@@ -79,7 +78,16 @@ pub(crate) fn see(state: &StateMachine, id: ResourceId, detail: Detail) -> Optio
     let is_well = settled && current.is_some_and(|current| current.row.drift.is_none());
     let with_stack = with_stack(state.last_action(view.stack)).filter(|_| is_well);
     let last = with_stack.unwrap_or(last);
-    let put_back = view.put_back.map(Text::to_string);
+    let failure = match is_late {
+        true => Some(Message::ActionAborted {
+            action: last.0.into(),
+        }),
+        false => view.put_back.map(|failure| decode_failure(failure)),
+    };
+    let reason_details = match (&wait, settled) {
+        (_, true) | (None, _) => drift_told(current).iter().map(coded).collect(),
+        (Some(wait), false) => told(wait, view.put_back, detail.now_ms),
+    };
     let resource = v1::Resource {
         name: view.name.to_string(),
         r#type: view.type_name.map(Text::to_string).unwrap_or_default(),
@@ -87,10 +95,9 @@ pub(crate) fn see(state: &StateMachine, id: ResourceId, detail: Detail) -> Optio
         physical_id: current.map_or_else(String::new, |current| physical_id(current.row)),
         desired_revision: view.desired.map_or(0, |desired| desired.revision.0),
         observed: observed(current.map(|current| current.row)).to_owned(),
-        reason: match (&wait, settled) {
-            (_, true) | (None, _) => drift_told(current).unwrap_or_default(),
-            (Some(wait), false) => told(wait, view.put_back, detail.now_ms),
-        },
+        reason: resource_reason(&reason_details),
+        reason_details,
+        differences: Vec::new(),
         requires: Vec::new(),
         required_by: Vec::new(),
         attributes: Vec::new(),
@@ -119,13 +126,11 @@ pub(crate) fn see(state: &StateMachine, id: ResourceId, detail: Detail) -> Optio
         updated_ms: current.map_or(0, |current| u64::from(current.row.updated_s) * 1000),
         last_action: last.0.to_owned(),
         last_action_status: last.1.to_owned(),
-        failed: put_back
-            .as_ref()
+        failed: view
+            .put_back
             .map_or_else(String::new, |_| view.name.to_string()),
-        failure: match is_late {
-            true => format!("{} aborted", last.0.to_uppercase()),
-            false => put_back.unwrap_or_default(),
-        },
+        failure: failure.as_ref().map(Message::to_string).unwrap_or_default(),
+        failure_detail: failure.as_ref().map(coded),
         nests: false,
         description: String::new(),
         declared_type: String::new(),
@@ -217,7 +222,8 @@ pub(crate) fn declared_only(
         phase: Phase::Waiting.word().to_owned(),
         desired_revision: revision.0,
         observed: observed(None).to_owned(),
-        reason: StackStops::Queue.to_string(),
+        reason: Message::ChangePending.to_string(),
+        reason_details: vec![coded(&Message::ChangePending)],
         requires: requires.into_iter().map(Text::to_string).collect(),
         ..v1::Resource::default()
     })
@@ -284,26 +290,25 @@ pub(super) fn action(action: Action) -> &'static str {
     }
 }
 
-fn drift_told(current: Option<&InstanceView<'_>>) -> Option<String> {
-    use ReportedDrift::{Changed, Marked, Replaced, Unhealthy, Vanished};
-    let drift = current?.row.drift?;
-    let what = match drift {
-        Vanished => "it has vanished",
-        Changed => "it differs from what it should be",
-        Unhealthy => "it is not well",
-        Marked => return Some("marked, to be replaced by the stack's next change".to_owned()),
-        Replaced => return Some("marked, to be replaced".to_owned()),
-    };
-    Some(format!("drifted: {what} (only reported)"))
+fn drift_told(current: Option<&InstanceView<'_>>) -> Option<Message> {
+    Some(match current?.row.drift? {
+        ReportedDrift::Vanished => Message::DriftVanished,
+        ReportedDrift::Changed => Message::DriftChanged,
+        ReportedDrift::Unhealthy => Message::DriftUnhealthy,
+        ReportedDrift::Marked => Message::ReplacementDeferred,
+        ReportedDrift::Replaced => Message::ReplacementPending,
+    })
 }
 
 fn deposed_shown(state: &StateMachine, deposed: &InstanceView<'_>, now_ms: u64) -> v1::Deposed {
     let reason = state.explain_instance(deposed.id);
+    let reason_details = reason.map_or_else(Vec::new, |reason| told(&reason, None, now_ms));
     v1::Deposed {
         instance: deposed.id.0,
         physical_id: physical_id(deposed.row),
         observed: observed(Some(deposed.row)).to_owned(),
-        reason: reason.map_or_else(String::new, |reason| in_words(&reason, now_ms)),
+        reason: resource_reason(&reason_details),
+        reason_details,
     }
 }
 
@@ -379,17 +384,23 @@ impl Seen {
                 && event.instance.is_some()
                 && event.instance == self.current
         });
-        let said = |event: &Event| {
-            let text = event.text.as_str();
-            let said = text
-                .strip_prefix(WELL_AFTER_ALL)
-                .or_else(|| text.strip_prefix(NOT_WELL))?;
-            Some(said.strip_prefix(": ")?.to_owned())
+        let Some(message) = told.map(|event| event.message()) else {
+            return Ok(());
         };
-        if let Some(said) = told.as_ref().and_then(said) {
-            self.resource.failure = said;
+        let shown = &mut self.resource;
+        match &message {
+            Message::MarkedHealthy {
+                reason: Some(reason),
+            }
+            | Message::MarkedUnhealthy {
+                reason: Some(reason),
+            } => {
+                (shown.failure, shown.failure_detail) = (reason.to_string(), None);
+            }
+            Message::External { text } => shown.differences = differences(text),
+            _ => {}
         }
-        join(&mut self.resource.reason, told.map(|event| event.text));
+        add_cause(&mut shown.reason, &mut shown.reason_details, &message);
         Ok(())
     }
 
@@ -438,8 +449,10 @@ impl Seen {
         let found = words_about(rows, self.id, self.current)?;
         if let Some(words) = &found {
             let shown = &mut self.resource;
-            (shown.failure, shown.failed) = (words.clone(), shown.name.clone());
-            if words.ends_with(RESTRICTED) {
+            shown.failed = shown.name.clone();
+            set_failure(shown, Some(words));
+            add_cause(&mut shown.reason, &mut shown.reason_details, words);
+            if matches!(words, Message::ActionRestricted { .. }) {
                 // Nothing was done to it.
                 let made = if shown.updated_ms > 0 {
                     "update"
@@ -449,9 +462,11 @@ impl Seen {
                 (shown.last_action, shown.last_action_status) = (made.into(), "complete".into());
             }
         }
-        join(&mut self.resource.reason, found);
+
         for (deposed, shown) in self.deposed.iter().zip(&mut self.resource.deposed) {
-            join(&mut shown.reason, words(rows, Subject::Instance(*deposed))?);
+            if let Some(cause) = words(rows, Subject::Instance(*deposed))? {
+                add_cause(&mut shown.reason, &mut shown.reason_details, &cause);
+            }
         }
         Ok(())
     }
@@ -476,7 +491,7 @@ pub(crate) fn words_about(
     rows: &Rows<'_>,
     resource: ResourceId,
     current: Option<InstanceId>,
-) -> std::io::Result<Option<String>> {
+) -> std::io::Result<Option<Message>> {
     let found = words(rows, Subject::Resource(resource))?;
     match (&found, current) {
         (None, Some(current)) => words(rows, Subject::Instance(current)),
@@ -484,19 +499,13 @@ pub(crate) fn words_about(
     }
 }
 
-fn words(rows: &Rows<'_>, subject: Subject) -> std::io::Result<Option<String>> {
+fn words(rows: &Rows<'_>, subject: Subject) -> std::io::Result<Option<Message>> {
     Ok(match rows.get(&RowKey::Trouble(subject))? {
-        Some(RowValue::Trouble(row)) if !row.message.is_empty() => Some(row.message.to_string()),
+        Some(RowValue::Trouble(row)) if !row.message.is_empty() => {
+            Some(decode_failure(&row.message))
+        }
         _ => None,
     })
-}
-
-pub(crate) fn join(reason: &mut String, words: Option<String>) {
-    let Some(words) = words else { return };
-    if !reason.is_empty() {
-        reason.push_str(": ");
-    }
-    reason.push_str(&words);
 }
 
 /// State time as wall time, by how far it is from now.
@@ -570,7 +579,7 @@ mod tests {
         assert_eq!(shown.requires, ["a"]);
         assert_eq!(
             shown.reason,
-            "a change of the stack is still being taken in"
+            "a change to the stack is still being processed"
         );
         assert_eq!(declared_only(&state, stack, "c"), None);
     }

@@ -9,12 +9,17 @@ use anneal_statemachine::{
     command::{Drift, OnFailure, StackAction, StackOptions},
     digest::Digest,
     id::{ResourceId, StackId, Text},
+    message::Message,
     outcome::WaitReason,
     row::{End, GoneRow, StackRow, Stop},
     view::{Phase, StackView, Status},
 };
 
-use super::{mask::MASK, outputs::Showing, wait::in_words};
+use super::{
+    coded::{coded, stack_reason},
+    mask::MASK,
+    outputs::Showing,
+};
 use crate::overview::counts;
 
 /// Failed resources that a stack's reason names.
@@ -32,13 +37,15 @@ pub(crate) struct Seen {
 pub(crate) fn see(state: &StateMachine, id: StackId, now_ms: u64) -> Option<Seen> {
     let view = state.stack(id).filter(|view| view.row.named)?;
     let (action, action_status) = last_action(view.row);
+    let reason_details = reason(state, &view, now_ms);
     let stack = v1::Stack {
         name: view.row.name.to_string(),
         namespace: view.row.namespace.to_string(),
         id: id.0,
         revision: view.row.revision.0,
         status: view.status.word().to_owned(),
-        reason: reason(state, &view, now_ms),
+        reason: stack_reason(&reason_details),
+        reason_details,
         counts: Some(counts(&view.counts)),
         outputs: Vec::new(),
         options: Some(options(&view.row.options)),
@@ -172,10 +179,14 @@ pub(crate) fn options(options: &StackOptions) -> v1::StackOptions {
 }
 
 /// Why it is not converged, most important first.
-pub(crate) fn reason(state: &StateMachine, view: &StackView<'_>, now_ms: u64) -> String {
+pub(crate) fn reason(
+    state: &StateMachine,
+    view: &StackView<'_>,
+    now_ms: u64,
+) -> Vec<v1::CodedMessage> {
     let mut reasons = Vec::new();
     if let Some(stops) = view.stops {
-        reasons.push(stops.to_string());
+        reasons.push(stops.message());
     }
     for (phase, count) in [
         (Phase::Failed, view.counts.failed),
@@ -186,7 +197,7 @@ pub(crate) fn reason(state: &StateMachine, view: &StackView<'_>, now_ms: u64) ->
         }
     }
     if let Some(host) = view.lost_host {
-        reasons.push(WaitReason::HostGone(host.clone()).to_string());
+        reasons.push(Message::HostUnavailable { host: host.clone() });
     }
     if reasons.is_empty() && !view.can_move && view.status != Status::Converged {
         reasons.extend(first_reason(state, view.id, view.row, now_ms));
@@ -195,9 +206,11 @@ pub(crate) fn reason(state: &StateMachine, view: &StackView<'_>, now_ms: u64) ->
         reasons.extend(missing_label(state, view.id));
     }
     if view.drifted > 0 {
-        reasons.push(format!("{} drifted, which is only reported", view.drifted));
+        reasons.push(Message::ResourcesDrifted {
+            count: view.drifted as u64,
+        });
     }
-    reasons.join("; ")
+    reasons.iter().map(coded).collect()
 }
 
 /// A bounded part of a stack that tells why it is not further: the first resources by name, and those in trouble wherever they stand.
@@ -211,36 +224,31 @@ pub(super) fn worth_a_look(
     all.filter(move |id| seen.insert(*id))
 }
 
-fn named(state: &StateMachine, stack: StackId, phase: Phase, count: u64) -> String {
-    let mut names: Vec<String> = worth_a_look(state, stack)
+fn named(state: &StateMachine, stack: StackId, phase: Phase, count: u64) -> Message {
+    let names: Vec<String> = worth_a_look(state, stack)
         .filter_map(|id| state.glance(id))
         .filter(|resource| resource.phase == Some(phase))
         .take(NAMED)
         .map(|resource| resource.name.to_string())
         .collect();
     let more = count.saturating_sub(names.len() as u64);
-    if more > 0 && !names.is_empty() {
-        names.push(format!("{more} more"));
-    }
-    let what = match phase {
-        Phase::OnHold => "on hold, a person decides",
-        _ => "failed",
-    };
-    match names.is_empty() {
-        true => format!("{count} {what}"),
-        false => format!("{what}: {}", names.join(", ")),
+    let first = names.first().map(|name| name.as_str().into());
+    let names = first.is_some().then(|| names.join(", ").into());
+    match phase {
+        Phase::OnHold => Message::ResourcesOnHold { first, names, more },
+        _ => Message::ResourcesFailed { first, names, more },
     }
 }
 
 /// Nothing runs, though it could if an engine had the right label: which one.
-fn missing_label(state: &StateMachine, stack: StackId) -> Option<String> {
+fn missing_label(state: &StateMachine, stack: StackId) -> Option<Message> {
     let of = |id| {
         let resource = state.resource(id)?;
         let reason = state
             .explain(id)
             .filter(|_| resource.phase == Some(Phase::Ready))?;
         let is_missing = matches!(reason, WaitReason::LabelMissing { .. });
-        is_missing.then(|| format!("{}: {reason}", resource.name))
+        is_missing.then(|| blocked(resource.name, &reason.message(0), false))
     };
     let mut ids = state.resources_after(stack, None).take(LOOKED_AT);
     ids.find_map(of)
@@ -252,20 +260,39 @@ fn first_reason(
     stack: StackId,
     row: &StackRow,
     now_ms: u64,
-) -> Option<String> {
+) -> Option<Message> {
     let waits = |id| {
         let resource = state.resource(id)?;
         let unwanted = resource.phase == Some(Phase::Unwanted);
         if resource.phase == Some(Phase::Settled) {
             return None;
         }
-        let reason = in_words(&state.explain(id)?, now_ms);
-        let from_stack = unwanted && row.deleting;
-        let to_go = if from_stack { " (to be deleted)" } else { "" };
-        Some(format!("{}{to_go}: {reason}", resource.name))
+        let reason = state.explain(id)?.message(now_ms);
+        Some(blocked(resource.name, &reason, unwanted && row.deleting))
     };
     state
         .resources_after(stack, None)
         .take(LOOKED_AT)
         .find_map(waits)
+}
+
+/// Names the resource that holds up a stack, with the resource's wait reason.
+fn blocked(resource: &Text, wait: &Message, is_deleting: bool) -> Message {
+    let (resource, cause, reason) = (
+        resource.clone(),
+        wait.code().into(),
+        wait.to_string().into(),
+    );
+    match is_deleting {
+        true => Message::DeletionBlocked {
+            resource,
+            cause,
+            reason,
+        },
+        false => Message::ResourceBlocked {
+            resource,
+            cause,
+            reason,
+        },
+    }
 }

@@ -18,6 +18,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::{
     Api,
+    coded::check_failure,
     forward::{Place, place},
     history, operations,
     outputs::Showing,
@@ -129,12 +130,14 @@ impl Api {
                     });
                     reply.left.extend(left);
                     let unsure = found.unsure.into_iter();
-                    let unsure =
-                        unsure.map(|(resource, message)| v1::CheckFailure { resource, message });
+                    let unsure = unsure.map(|(resource, message)| check_failure(resource, message));
                     reply.failures.extend(unsure);
                     let risks = found.may_duplicate.into_iter();
-                    let risks =
-                        risks.map(|(resource, message)| v1::CheckFailure { resource, message });
+                    let risks = risks.map(|(resource, message)| v1::CheckFailure {
+                        resource,
+                        message,
+                        ..Default::default()
+                    });
                     reply.may_duplicate.extend(risks);
                     reply.unsearched = found.unsearched;
                 }
@@ -174,10 +177,7 @@ fn check_reply(checked: Checked) -> v1::CheckReply {
     let failures = checked
         .failures
         .into_iter()
-        .map(|failure| v1::CheckFailure {
-            resource: failure.resource.to_string(),
-            message: failure.message,
-        });
+        .map(|failure| check_failure(failure.resource.to_string(), failure.message));
     v1::CheckReply {
         read: checked.read,
         index: checked.index,

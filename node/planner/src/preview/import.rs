@@ -100,6 +100,9 @@ pub async fn preview_import(
         failures: vec![v1::CheckFailure {
             resource: resource.to_owned(),
             message: secrets::masked(message, &hidden.texts),
+            code: anneal_statemachine::message::Message::ReadFailed
+                .code()
+                .to_owned(),
         }],
         ..Default::default()
     };

@@ -60,6 +60,7 @@ pub(super) fn deferred_warnings(resources: &[v1::PreviewResource]) -> Vec<v1::Pr
         .map(|path| v1::Problem {
             severity: "warning".to_owned(),
             field: format!("resources.{path}"),
+            code: anneal_template::ProblemCode::PreviewIncomplete.to_string(),
             message: format!(
                 "the contents of {path} depend on a value that this update may change, so the \
                  update may create or delete other resources in {path} than this preview shows"

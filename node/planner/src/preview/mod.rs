@@ -100,7 +100,7 @@ pub(crate) fn draft(
         });
         let values = values.as_ref().map(|values| values as &dyn Lookup);
         let left = Left::of(
-&*compiler.frontend,
+            &*compiler.frontend,
             registry,
             replica,
             &prepared.difference,
@@ -108,9 +108,12 @@ pub(crate) fn draft(
         )?;
         match &prepared.base {
             // What was submitted while the cluster is paused has taken nothing over yet.
-            Some(now) if replica.read(StateMachine::is_paused) => {
-                left.and(Left::waiting(&*compiler.frontend, registry, replica, now.id)?)
-            }
+            Some(now) if replica.read(StateMachine::is_paused) => left.and(Left::waiting(
+                &*compiler.frontend,
+                registry,
+                replica,
+                now.id,
+            )?),
             _ => left,
         }
     };

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use anneal_proto::v1;
 use anneal_definition::{Budget, Limits};
+use anneal_proto::v1;
 use tokio::{
     runtime::{Handle, RuntimeFlavor},
     task::block_in_place,
@@ -78,6 +78,7 @@ pub(crate) fn within_budget<T>(
         _ => Err(Refused::Invalid(Invalid {
             problems: vec![v1::Problem {
                 severity: "error".to_owned(),
+                code: anneal_definition::ProblemCode::BudgetExhausted.to_string(),
                 message,
                 ..Default::default()
             }],

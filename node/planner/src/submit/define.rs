@@ -200,6 +200,7 @@ impl<'a> Definer<'a> {
             severity: "error".to_owned(),
             source: self.source.to_owned(),
             field: format!("resources.{resource}.{path}"),
+            code: anneal_template::ProblemCode::InvalidProperty.to_string(),
             message,
             ..Default::default()
         });

@@ -57,6 +57,7 @@ pub(super) fn no_rollback(
     options.on_failure = OnFailure::Halt;
     Some(v1::Problem {
         severity: "warning".to_owned(),
+        code: anneal_template::ProblemCode::RollbackDisabled.to_string(),
         message:
             "on_failure is set to halt, because a rollback would delete the imported objects. \
                   Pass `--on-failure rollback` again with the next change"
@@ -110,6 +111,7 @@ pub(super) fn leave_undeclared(imports: &mut Vec<Import>, declared: &Declared) -
     let told = left.map(|import| v1::Problem {
         severity: "warning".to_owned(),
         field: format!("resources.{}", import.resource),
+        code: anneal_template::ProblemCode::ImportSkipped.to_string(),
         message: format!(
             "{} is left where it is: the template has no such resource",
             import.object.physical_id

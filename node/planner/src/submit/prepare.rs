@@ -574,6 +574,7 @@ fn source(text: &Text) -> Result<SourceText<'_>, Refused> {
                 source: name.clone(),
                 line: u32::try_from(line).unwrap_or(u32::MAX),
                 message: "not UTF-8 text".to_owned(),
+                code: anneal_template::ProblemCode::InvalidDocument.to_string(),
                 ..Default::default()
             };
             Err(Refused::Invalid(Invalid {

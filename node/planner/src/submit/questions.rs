@@ -11,6 +11,7 @@ use std::{
 use anneal_definition::{
     self as template, CustomCheck, Evaluator, Frontend, Limits, ParameterValues,
 };
+use anneal_definition::{ProblemCode, ProblemMessage};
 use anneal_proto::v1;
 use anneal_provider::{
     Checked, Constraint, Nested, PropertyPath, PropertySchema, Provider, Registry, TypeSchema,
@@ -96,7 +97,7 @@ struct Place {
 /// What providers said against a submission.
 #[derive(Default)]
 pub struct Answers {
-    refused: Vec<(Place, String)>,
+    refused: Vec<(Place, ProblemMessage)>,
     /// By the reason for which it is not known: where first, and constraints.
     not_known: BTreeMap<String, (v1::Problem, BTreeSet<String>)>,
 }
@@ -323,16 +324,18 @@ impl Answers {
             Checked::Fits => {}
             Checked::Refused(why) => {
                 let shown = shown(&value);
-                let mut message = match place.secret {
+                let message = match place.secret {
                     // What the provider says may repeat it.
                     true => format!("the value does not satisfy custom_constraint: {constraint}"),
                     false => {
                         format!("{shown} does not satisfy custom_constraint: {constraint}: {why}")
                     }
                 };
-                if let Some(description) = &place.description {
-                    message.push_str(&format!(" ({description})"));
-                }
+                let message = ProblemCode::ConstraintViolated
+                    .message(message)
+                    .with("constraint", "custom_constraint")
+                    .with_optional("value", (!place.secret).then_some(shown))
+                    .described(place.description.as_deref());
                 self.refused.push((place, message));
             }
             Checked::NotKnown(why) => {
@@ -366,7 +369,9 @@ impl Answers {
         let told = self.refused.into_iter().take(PROBLEMS_LISTED);
         let problems = told.map(|(place, message)| {
             let mut problem = v1::Problem {
-                message,
+                message: message.text,
+                code: ProblemCode::ConstraintViolated.to_string(),
+                arguments: message.arguments,
                 ..place.problem
             };
             if let Some(property) = &place.property {
@@ -473,6 +478,8 @@ fn no_such(checkers: &Checkers, check: &CustomCheck) -> v1::Problem {
             known.join(", ")
         ),
         suggestion: nearest.unwrap_or_default().to_owned(),
+        code: ProblemCode::UnknownConstraint.to_string(),
+        arguments: [("name".to_owned(), check.constraint.clone())].into(),
         ..refusal::problem(&check.declared)
     }
 }
@@ -486,6 +493,7 @@ fn warning(why: &str, place: v1::Problem, constraints: &BTreeSet<String>) -> v1:
     v1::Problem {
         severity: "warning".to_owned(),
         message: format!("not every custom constraint could be checked{of}: {why}"),
+        code: ProblemCode::ConstraintNotChecked.to_string(),
         ..place
     }
 }

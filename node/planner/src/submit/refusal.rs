@@ -226,6 +226,7 @@ pub(super) fn takes_too_long(source: &str) -> Refused {
         severity: "error".to_owned(),
         source: source.to_owned(),
         message: message.to_owned(),
+        code: anneal_template::ProblemCode::UpdatePolicyExceedsTimeout.to_string(),
         ..Default::default()
     };
     Refused::Invalid(Invalid {
@@ -249,6 +250,9 @@ pub(crate) fn problem(problem: &template::Problem) -> v1::Problem {
         message: problem.message.clone(),
         suggestion: problem.suggestion.clone().unwrap_or_default(),
         within: problem.within.clone(),
+        code: problem.code.to_string(),
+        arguments: problem.arguments.clone(),
+        omitted: 0,
     }
 }
 

@@ -10,8 +10,8 @@ use anneal_definition::{
     Evaluator, Lookup, ParameterValue, ParameterValues,
     nested::{LastScaling, SCALED, SCALING_POLICY, Scale},
 };
-use anneal_store::replica::Replica;
 use anneal_statemachine::{id::Text, row::SignalRow, view::Phase};
+use anneal_store::replica::Replica;
 use serde_json::{Map, Value, json};
 
 use super::{

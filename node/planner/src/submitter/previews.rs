@@ -56,7 +56,9 @@ pub async fn preview(
 /// What a lost cluster has left of what a stack declares already, by the resource's name: it is taken over once the cluster goes on.
 pub async fn left_for(submitter: &Submitter, stack: StackId, name: &str) -> Result<Found, Refused> {
     let left = submitter
-        .work(move |compiler, replica| Left::waiting(&*compiler.frontend, &compiler.registry, replica, stack))
+        .work(move |compiler, replica| {
+            Left::waiting(&*compiler.frontend, &compiler.registry, replica, stack)
+        })
         .await?;
     Ok(left.find(&submitter.replica, name).await)
 }

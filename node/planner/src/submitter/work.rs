@@ -1,8 +1,8 @@
 //! Runs compilations and other long jobs on blocking threads: in turn, within a budget, and only
 //! while their caller waits for the result.
 
-use anneal_store::replica::Replica;
 use anneal_definition::Budget;
+use anneal_store::replica::Replica;
 
 use super::{Submitter, lanes::Lane};
 use crate::submit::{

@@ -2,6 +2,7 @@
 
 use std::{path::PathBuf, sync::Arc};
 
+use anneal_definition::Evaluator;
 use anneal_provider::Registry;
 use anneal_store::replica::Replica;
 use tokio::sync::{SetOnce, watch};
@@ -16,6 +17,8 @@ pub struct Context {
     pub replica: Replica,
     /// The providers of the member's own engine.
     pub providers: Registry,
+    /// Evaluates definitions once their inputs are known.
+    pub evaluator: Arc<dyn Evaluator>,
     /// The machine that the member runs on.
     pub host: Host,
     /// The member's advertised HOST:PORT; empty without a listener.

@@ -130,7 +130,7 @@ pub(crate) fn start_engine(
 ) -> std::io::Result<Vec<AbortHandle>> {
     let replica = &context.replica;
     let surroundings = Surroundings {
-        evaluator: context.frontend.clone(),
+        evaluator: Arc::clone(&context.evaluator),
         registry,
         cluster_id: replica.addressee().cluster_id.as_str().into(),
         host_dir: default_host_dir().into(),

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use anneal_definition::Evaluator;
 use anneal_provider::{CallContext, Registry};
 use anneal_resource::along::{Along, may_take_along};
 use anneal_statemachine::command::ActionResult;
@@ -13,7 +14,8 @@ use super::walk::Shared;
 
 /// Asks the providers which dependents are replaced along with the named resource. The planner
 /// supplies this function. It blocks, and returns a message if the answer cannot be determined now.
-pub type ReplacedAlong = fn(&Registry, &Replica, StackId, &Text) -> Result<Along, String>;
+pub type ReplacedAlong =
+    fn(&dyn Evaluator, &Registry, &Replica, StackId, &Text) -> Result<Along, String>;
 
 /// Adds the dependents to an answer that demands a replacement. Any other result stays as it is.
 pub(super) async fn complete(

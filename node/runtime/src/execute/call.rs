@@ -136,8 +136,9 @@ async fn replace(
     match planned.action {
         PlannedAction::Replace { because } => Ok(Applied::NeedsReplace { because }),
         PlannedAction::Nothing => provider.apply(ctx, request).await,
-        // Heat's words, which programs compare.
-        _ => Err(Failure::refused("update is restricted for resource.")),
+        _ => Err(Failure::refused(
+            anneal_statemachine::message::stored::restricted_update(),
+        )),
     }
 }
 

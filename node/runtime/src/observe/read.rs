@@ -22,6 +22,7 @@ use anneal_resource::{
 use anneal_statemachine::command::{ObserveItem, Reference, Seen};
 use anneal_statemachine::digest::Digest;
 use anneal_statemachine::id::{InstanceId, Text};
+use anneal_statemachine::message;
 use anneal_statemachine::row::DefinitionRow;
 use anneal_statemachine::view::Phase;
 use anneal_store::{
@@ -386,22 +387,12 @@ impl Reader {
 }
 
 fn changed(differences: &[Masked]) -> Seen {
-    let lines: Vec<String> = differences
-        .iter()
-        .map(|difference| {
-            let Masked {
-                path,
-                desired,
-                found,
-            } = difference;
-            match difference.is_hidden() {
-                true => format!("{path}: a hidden value differs"),
-                false => format!("{path}: should be {desired}, is {found}"),
-            }
-        })
-        .collect();
+    let differences = differences.iter().map(|it| message::PropertyDifference {
+        path: &it.path,
+        values: (!it.is_hidden()).then_some((it.desired.as_str(), it.found.as_str())),
+    });
     Seen::Changed {
-        difference: lines.join("; ").into(),
+        difference: message::encode_differences(differences).into(),
     }
 }
 

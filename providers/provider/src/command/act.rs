@@ -382,7 +382,10 @@ fn failed(action: &str, told: &Told, ended: &Ended, made: Option<Made>) -> Failu
                 .min(told.timeout)
                 .as_secs_f64();
             let seconds = (time * 10.0).round() / 10.0;
-            format!("`{action}` timed out after {seconds} seconds and was killed")
+            format!(
+                "`{action}` {} after {seconds} seconds and was killed",
+                crate::TIMED_OUT
+            )
         }
     };
     let errors = ended.error_tail.trim_end();

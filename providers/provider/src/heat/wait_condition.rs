@@ -19,6 +19,11 @@ use crate::request::{
 };
 use crate::schema::{AttributeSchema, Constraint, Kind, OnChange, PropertySchema, TypeSchema};
 
+// FROZEN: these prefixes are a storage format. The state machine decodes them into the codes
+// `wait_condition_failed` and `wait_condition_timed_out`.
+const FAILED_PREFIX: &str = "Signalled as failed: ";
+const TIMED_OUT_PREFIX: &str = "Timed out: ";
+
 /// Heat's bound of `timeout`, in seconds.
 const TIMEOUT_MAX: f64 = 43_200.0;
 const SUCCESS: &str = "SUCCESS";
@@ -154,7 +159,7 @@ fn judge(heard: Heard<'_>, count: usize, since: u64) -> Result<Come, Failure> {
         .filter(|(signal, _)| signal.number > since)
         .collect();
     if !bad.is_empty() {
-        let message = format!("Signalled as failed: {}", reasons(&bad));
+        let message = format!("{FAILED_PREFIX}{}", reasons(&bad));
         return Err(Failure::refused(message));
     }
     if good.len() >= count {
@@ -168,7 +173,7 @@ fn judge(heard: Heard<'_>, count: usize, since: u64) -> Result<Come, Failure> {
     if !heard.time_is_over {
         return Ok(Come::NotYet);
     }
-    let received = format!("Timed out: {} of {count} received", good.len());
+    let received = format!("{TIMED_OUT_PREFIX}{} of {count} received", good.len());
     Err(Failure::refused(match good.is_empty() {
         true => received,
         false => format!("{received} - {}", reasons(&good)),

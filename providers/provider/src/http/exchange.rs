@@ -177,7 +177,7 @@ pub(crate) fn told_whole(error: &reqwest::Error) -> String {
         cause = error.source();
     }
     if error.is_timeout() {
-        told.insert(0, "timed out".to_owned());
+        told.insert(0, crate::TIMED_OUT.to_owned());
     }
     if told.is_empty() {
         "the request could not be made".to_owned()

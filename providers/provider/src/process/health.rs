@@ -41,6 +41,9 @@ pub(super) enum Probe {
     Command(Vec<String>),
 }
 
+/// Names the property in a failure. A diagnostic omits the prefix, because its path names the property.
+const ERROR_PREFIX: &str = "property `health`: ";
+
 /// A question that was not answered with yes.
 #[derive(Debug)]
 pub(super) struct No {
@@ -102,7 +105,7 @@ impl Health {
         };
         let health = health
             .as_object()
-            .ok_or_else(|| Failure::refused("property `health`: a map expected"))?;
+            .ok_or_else(|| Failure::refused(format!("{ERROR_PREFIX}a map expected")))?;
         let tcp = optional_text(health, "tcp")?.map(|at| Probe::Tcp(address(&at)));
         let http = optional_text(health, "http")?.map(Probe::Http);
         let command = program(health, "command")?.map(Probe::Command);
@@ -113,9 +116,9 @@ impl Health {
                     optional_seconds(health, "timeout_seconds")?.unwrap_or(DEFAULT_TIMEOUT);
                 Ok(Some(Self { probe, timeout }))
             }
-            _ => Err(Failure::refused(
-                "property `health`: exactly one of tcp, http and command is needed",
-            )),
+            _ => Err(Failure::refused(format!(
+                "{ERROR_PREFIX}exactly one of tcp, http and command is needed"
+            ))),
         }
     }
 
@@ -139,10 +142,7 @@ pub(super) fn check(properties: &Values, unknown: &[PropertyPath]) -> Option<Dia
     let path = PropertyPath::property("health");
     let known = !unknown.iter().any(|one| path.covers(one));
     let failure = Health::of(properties).err().filter(|_| known)?;
-    let message = failure
-        .message
-        .trim_start_matches("property `health`: ")
-        .to_owned();
+    let message = failure.message.trim_start_matches(ERROR_PREFIX).to_owned();
     Some(Diagnostic { path, message })
 }
 

@@ -6,6 +6,7 @@ use crate::context::ApplyContext;
 use crate::digest::Digest;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, Text, Token};
+use crate::message::Message;
 use crate::row::{Action, AssignmentRow, EffectRow, InstanceRow, Observed, Role};
 use crate::rules::look::aim_of;
 use crate::rules::settle::{dependency_instances, desired_fingerprint};
@@ -164,31 +165,29 @@ impl ApplyContext<'_> {
         let Some(required) = yields_to(self.state, id) else {
             return;
         };
-        let required = &self.state.resource(required).row.name;
-        let text = format!("goes before {required}, which it refers to");
-        self.emit_instance(id, EventKind::Replacing, text);
+        let dependency = self.state.resource(required).row.name.clone();
+        let message = Message::DeletedBeforeDependency { dependency };
+        self.emit_instance(id, EventKind::Replacing, message);
     }
 
     /// It is deleted although others stand on it, which people should not have to guess.
     fn tell_makes_way(&mut self, id: InstanceId, cut: &[InstanceId]) {
         let Some(first) = cut.first() else { return };
         let owner = self.state.instance(*first).row.resource;
-        let first = &self.state.resource(owner).row.name;
-        let more = match cut.len() - 1 {
-            0 => String::new(),
-            more => format!(" and {more} more"),
-        };
+        let dependent = self.state.resource(owner).row.name.clone();
+        let more = Some(cut.len() as u64 - 1).filter(|more| *more > 0);
         let resource = &self.state.resource(self.state.instance(id).row.resource);
-        let whom = match needs_name_of(self.state, id).filter(|_| resource.definition().is_none()) {
-            Some(needs) => format!(
-                "{}, which needs its name",
-                self.state.resource(needs).row.name
-            ),
-            None if resource.definition().is_none() => "what it refers to".to_owned(),
-            None => "its successor".to_owned(),
+        let is_removed = resource.definition().is_none();
+        let message = match needs_name_of(self.state, id).filter(|_| is_removed) {
+            Some(needs) => Message::DeletedToFreeName {
+                resource: self.state.resource(needs).row.name.clone(),
+                dependent,
+                more,
+            },
+            None if is_removed => Message::DeletedToUnblockDependency { dependent, more },
+            None => Message::DeletedBeforeReplacement { dependent, more },
         };
-        let text = format!("makes way for {whom}, though {first}{more} still referred to it");
-        self.emit_instance(id, EventKind::Replacing, text);
+        self.emit_instance(id, EventKind::Replacing, message);
     }
 
     fn assignment(

@@ -5,6 +5,7 @@ use crate::command::{Difference, StackAction};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{RequestId, Revision, StackId, Text};
+use crate::message::Message;
 use crate::row::{Pending, RevisionRow, RowKey, RowValue, StackRow};
 use crate::state::stack::Past;
 use crate::state::{Stack, Tally};
@@ -74,14 +75,19 @@ impl ApplyContext<'_> {
         self.wake_drifted(id);
         self.give_up_marked(id);
         self.begin_action(id, self.action);
-        let mut text = match cause {
-            Cause::Declared => format!("revision {revision}"),
-            Cause::Rollback(to, _) => format!("revision {revision}: back to revision {to}"),
+        let author = self.by.clone();
+        let message = match cause {
+            Cause::Declared => Message::Revised {
+                revision: revision.0,
+                author,
+            },
+            Cause::Rollback(to, _) => Message::RolledBack {
+                revision: revision.0,
+                target: to.0,
+                author,
+            },
         };
-        if let Some(by) = &self.by {
-            text.push_str(&format!(", by {by}"));
-        }
-        self.emit(Some(id), EventKind::Revised, text);
+        self.emit(Some(id), EventKind::Revised, message);
         if self.action == StackAction::Expand {
             self.tell_action(None);
         }

@@ -4,20 +4,13 @@ use crate::command::{Done, ErrorClass, Hook, Value};
 use crate::context::ApplyContext;
 use crate::digest::fingerprint;
 use crate::event::EventKind;
-use crate::id::{InstanceId, Subject, Text, Token};
+use crate::id::{InstanceId, Subject, Token};
 use crate::level::Feature;
+use crate::message::Message;
 use crate::row::{Action, AssignmentRow, AttributeRow, Observed, Output, RowKey, RowValue};
 use crate::rules::failure::Count;
 use crate::state::names::shown_id;
 use bytes::Bytes;
-
-/// The text of an event, with what its provider remarks.
-pub(super) fn with_remark(text: &str, remark: Option<Text>) -> String {
-    match remark {
-        Some(remark) => format!("{text}; {remark}"),
-        None => text.to_owned(),
-    }
-}
 
 impl ApplyContext<'_> {
     pub(super) fn made(&mut self, id: InstanceId, assignment: &AssignmentRow, done: Done) {
@@ -63,15 +56,14 @@ impl ApplyContext<'_> {
             _ => (EventKind::Updated, Hook::PostUpdate),
         };
         if unhealthy {
-            let message = "it is there, but not well".into();
-            let failure = Count::new(ErrorClass::Transient, message);
+            let failure = Count::new(ErrorClass::Transient, Message::Unhealthy);
             self.count_failure(Subject::Resource(owner), failure);
         } else {
-            let text = match was_there {
-                true => "taken over: it was there before",
-                false => "done",
+            let message = match was_there {
+                true => Message::Imported { remark },
+                false => Message::Applied { remark },
             };
-            self.emit_instance(id, kind, with_remark(text, remark));
+            self.emit_instance(id, kind, message);
             self.clear_trouble(Subject::Resource(owner));
             self.reach_hook_after(owner, hook);
         }
@@ -93,12 +85,15 @@ impl ApplyContext<'_> {
         let owner = self.state.instance(id).row.resource;
         let wanted = self.state.wanted(id);
         let physical_id = shown_id(self.type_name_of(id), physical_id);
-        let message = format!("its id {physical_id} is held by instance {holder}");
+        let message = Message::IdConflict {
+            physical_id: physical_id.into(),
+            instance: holder.0,
+        };
         self.emit_instance(id, EventKind::Forgotten, message.clone());
         self.take_id(id, None);
         self.forget(id);
         if wanted {
-            self.conflict(owner, Some(holder), message.into());
+            self.conflict(owner, Some(holder), message);
         }
         true
     }
@@ -109,13 +104,13 @@ impl ApplyContext<'_> {
     fn name_is_disputed(&mut self, id: InstanceId, token: Token, holder: InstanceId) -> bool {
         let row = &self.state.instance(holder).row;
         if row.flight().is_none() && row.last_change < token.0 {
-            let text = format!("instance {id} has been found under its name");
-            self.emit_instance(holder, EventKind::Gone, text);
+            let message = Message::NameTakenOver { instance: id.0 };
+            self.emit_instance(holder, EventKind::Gone, message);
             self.forget(holder);
             return false;
         }
-        let text = format!("instance {holder} is known under its name");
-        self.emit_instance(id, EventKind::Unknown, text);
+        let message = Message::NameDisputed { instance: holder.0 };
+        self.emit_instance(id, EventKind::Unknown, message);
         self.edit(id, |row| {
             row.assignment = None;
             // It was answered for, not seen: a look that finds nothing may still be too early.

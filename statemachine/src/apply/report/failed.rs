@@ -4,6 +4,7 @@ use crate::command::{ErrorClass, Failure};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, Subject, Text};
+use crate::message::Message;
 use crate::row::{Action, AssignmentRow, Observed};
 use crate::rules::failure::Count;
 use crate::rules::settle::desired_fingerprint;
@@ -16,7 +17,7 @@ const CALL_DIES_MS: u64 = 2_500;
 impl ApplyContext<'_> {
     pub(super) fn failed(&mut self, id: InstanceId, assignment: &AssignmentRow, failure: Failure) {
         if !failure.before_effect && !failure.left_something {
-            return self.doubtful(id, assignment, failure);
+            return self.doubtful(id, assignment, count(&failure), failure.physical_id);
         }
         let counts = self.still_the_goal(id, assignment);
         let owner = self.state.instance(id).row.resource;
@@ -33,9 +34,9 @@ impl ApplyContext<'_> {
             (Action::Delete | Action::Look, _) => {}
         }
         if assignment.action == Action::Delete {
-            self.count_failure(Subject::Instance(id), count(failure));
+            self.count_failure(Subject::Instance(id), count(&failure));
         } else if counts {
-            self.count_making(owner, failure);
+            self.count_making(owner, count(&failure));
         }
     }
 
@@ -63,14 +64,20 @@ impl ApplyContext<'_> {
 
     /// A failure that the provider does not declare to come before any effect is no verdict, but it
     /// counts.
-    fn doubtful(&mut self, id: InstanceId, assignment: &AssignmentRow, failure: Failure) {
+    fn doubtful(
+        &mut self,
+        id: InstanceId,
+        assignment: &AssignmentRow,
+        failure: Count,
+        physical_id: Option<Text>,
+    ) {
         let counts = self.still_the_goal(id, assignment);
         let owner = self.state.instance(id).row.resource;
-        self.keep_id(id, failure.physical_id.as_ref());
+        self.keep_id(id, physical_id.as_ref());
         self.becomes_unknown(id, false);
-        self.emit_instance(id, EventKind::Unknown, &*failure.message);
+        self.emit_instance(id, EventKind::Unknown, failure.message.clone());
         if assignment.action == Action::Delete {
-            self.count_failure(Subject::Instance(id), count(failure));
+            self.count_failure(Subject::Instance(id), failure);
         } else if counts {
             self.count_making(owner, failure);
         }
@@ -82,27 +89,19 @@ impl ApplyContext<'_> {
         &mut self,
         id: InstanceId,
         assignment: &AssignmentRow,
-        message: Text,
+        message: Message,
         physical_id: Option<Text>,
     ) {
-        let failure = Failure {
-            class: ErrorClass::Transient,
-            before_effect: false,
-            left_something: false,
-            message,
-            retry_after_ms: None,
-            physical_id,
-            left: None,
-        };
+        let failure = Count::new(ErrorClass::Transient, message);
         match assignment.action {
             Action::Look => self.look_failed(id, failure),
-            _ => self.doubtful(id, assignment, failure),
+            _ => self.doubtful(id, assignment, failure, physical_id),
         }
     }
 
-    pub(super) fn look_failed(&mut self, id: InstanceId, failure: Failure) {
+    pub(super) fn look_failed(&mut self, id: InstanceId, failure: Count) {
         self.edit(id, |row| row.assignment = None);
-        self.count_failure(Subject::Instance(id), count(failure));
+        self.count_failure(Subject::Instance(id), failure);
     }
 
     /// A create found its name held: nothing was done.
@@ -119,13 +118,13 @@ impl ApplyContext<'_> {
         self.edit(id, |row| row.assignment = None);
         self.create_left_nothing(id);
         if counts {
-            self.conflict(owner, holder, message);
+            self.conflict(owner, holder, Message::external(&message));
         }
     }
 
     /// A failure of a making, whose goal still stands.
-    pub(super) fn count_making(&mut self, owner: ResourceId, failure: Failure) {
-        self.count_failure(Subject::Resource(owner), count(failure));
+    fn count_making(&mut self, owner: ResourceId, failure: Count) {
+        self.count_failure(Subject::Resource(owner), failure);
     }
 
     /// The failure of a superseded goal is no failure.
@@ -216,10 +215,10 @@ impl ApplyContext<'_> {
     }
 }
 
-fn count(failure: Failure) -> Count {
+pub(super) fn count(failure: &Failure) -> Count {
     Count {
         class: failure.class,
-        message: failure.message,
+        message: Message::external(&failure.message),
         retry_after_ms: failure.retry_after_ms,
         holder: None,
     }

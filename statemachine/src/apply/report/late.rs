@@ -5,6 +5,7 @@ use crate::context::ApplyContext;
 use crate::digest::Digest;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
+use crate::message::Message;
 use crate::outcome::Judgement;
 use crate::row::{
     Action, EffectRow, InstanceRow, Observed, ResourceRow, Role, StackRow, TombstoneRow,
@@ -28,7 +29,9 @@ impl ApplyContext<'_> {
         self.emit_instance(
             id,
             EventKind::IdKept,
-            format!("a late report told of {physical_id}"),
+            Message::LateIdRecorded {
+                physical_id: physical_id.clone(),
+            },
         );
         if self.state.instance(id).row.physical_id.is_some() {
             self.add_find(id, physical_id, is_certain(&result));
@@ -145,7 +148,9 @@ impl ApplyContext<'_> {
         self.emit_instance(
             find_id,
             EventKind::IdKept,
-            format!("a late report told of {physical_id}"),
+            Message::LateIdRecorded {
+                physical_id: physical_id.clone(),
+            },
         );
         Judgement::IdKept
     }

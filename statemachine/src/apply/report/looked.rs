@@ -6,6 +6,7 @@ use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, Subject, Text};
 use crate::level::Feature;
+use crate::message::Message;
 use crate::row::{Action, AssignmentRow, Observed};
 
 impl ApplyContext<'_> {
@@ -22,17 +23,17 @@ impl ApplyContext<'_> {
     fn looked_absent(&mut self, id: InstanceId, assignment: &AssignmentRow) {
         let row = &self.state.instance(id).row;
         if row.seen_present {
-            self.emit_instance(id, EventKind::Gone, "looked: it is not there any more");
+            self.emit_instance(id, EventKind::Gone, Message::RefreshedGone);
             self.forget(id);
             return;
         }
         if self.is_final(id, assignment) {
-            self.emit_instance(id, EventKind::Looked, "looked: nothing is there");
+            self.emit_instance(id, EventKind::Looked, Message::RefreshedAbsent);
             self.followers_were_not_called(id);
             self.becomes_absent(id);
             return;
         }
-        self.emit_instance(id, EventKind::Looked, "looked: nothing is there yet");
+        self.emit_instance(id, EventKind::Looked, Message::RefreshedNotYetPresent);
         let now_ms = self.stamp.state_ms;
         self.edit(id, |row| {
             row.assignment = None;
@@ -122,19 +123,19 @@ impl ApplyContext<'_> {
             }
         });
         self.is_there(id, done);
-        let text = if as_aimed {
-            "looked: it is there as aimed"
+        let message = if as_aimed {
+            Message::RefreshedMatching
         } else {
-            "looked: it is there, otherwise"
+            Message::RefreshedDifferent
         };
-        self.emit_instance(id, EventKind::Looked, text);
+        self.emit_instance(id, EventKind::Looked, message);
     }
 
     fn cannot_look(&mut self, id: InstanceId, message: &Text) {
         let row = &self.state.instance(id).row;
         if row.effect.as_ref().is_some_and(|it| it.host.is_some()) {
             // What its own host can't tell may be found by what names the object, from any host.
-            self.emit_instance(id, EventKind::Looked, &**message);
+            self.emit_instance(id, EventKind::Looked, Message::external(message));
             self.edit(id, |row| {
                 row.assignment = None;
                 if let Some(effect) = &mut row.effect {
@@ -148,6 +149,6 @@ impl ApplyContext<'_> {
             row.on_hold = true;
         });
         self.wake_unknown_requirers(id);
-        self.emit_instance(id, EventKind::OnHold, &**message);
+        self.emit_instance(id, EventKind::OnHold, Message::external(message));
     }
 }

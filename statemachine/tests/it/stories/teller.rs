@@ -694,7 +694,7 @@ fn event(event: &Event) -> String {
         Some((action, Some(End::Failed))) => format!(" ({} failed)", action.word()),
         _ => String::new(),
     };
-    format!("{}{resource}: {}{failed}", event.kind, event.text)
+    format!("{}{resource}: {}{failed}", event.kind, event.message())
 }
 
 fn value(name: Option<&str>, text: &str) -> Value {

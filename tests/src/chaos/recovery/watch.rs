@@ -142,16 +142,34 @@ fn standing(instance: u64, row: Option<&v1::Resource>, lost: u64, left: bool) ->
     if row.observed != "unknown" {
         return Standing::Reported;
     }
-    let begins = |words: &str| row.reason.starts_with(words);
-    if begins("the stack") {
+    // Members before 0.2.0 send no codes, so their text is compared instead.
+    let is = |codes: &[&str], old_text: &str| match row.reason_details.first() {
+        Some(first) => codes.contains(&first.code.as_str()),
+        None => row.reason.starts_with(old_text),
+    };
+    let stopped = [
+        "stack_paused",
+        "stack_halted",
+        "stack_timed_out",
+        "rollback_pending",
+    ];
+    let dependent = [
+        "waiting_for_dependencies",
+        "waiting_for_dependents",
+        "waiting_for_predecessor",
+        "waiting_for_tainted",
+        "waiting_for_name",
+        "waiting_for_signal",
+    ];
+    if is(&stopped, "the stack") {
         Standing::Waits(Why::StackStopped)
     } else if row.retry_at_ms > 0 {
         Standing::Waits(Why::BackingOff)
-    } else if begins("is looked at after") {
+    } else if is(&["waiting_for_refresh"], "is looked at after") {
         Standing::Waits(Why::LookOrder)
-    } else if begins("a late effect") {
+    } else if is(&["waiting_for_late_effect"], "a late effect") {
         Standing::Waits(Why::LateEffect)
-    } else if begins("waits for") {
+    } else if is(&dependent, "waits for") {
         Standing::Waits(Why::Requires)
     } else if row.phase == "on_hold" {
         Standing::Waits(Why::OnHold)

@@ -27,6 +27,9 @@ pub struct Event {
     pub resource: String,
     /// What kind of event.
     pub kind: String,
+    /// The stable code of the event's message.
+    #[serde(default)]
+    pub code: String,
     /// In words.
     pub text: String,
 }

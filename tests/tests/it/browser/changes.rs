@@ -24,7 +24,7 @@ async fn a_change_is_previewed_with_its_values_approved_and_watched() {
     browser
         .sees_in(
             ".problems",
-            "stack.yaml:3:3 it has no value: give it one in its field",
+            "stack.yaml:3:3 the parameter has no value: set it in its field",
         )
         .await;
     browser.fill("place", &place).await;

@@ -109,6 +109,7 @@ pub(crate) fn resources() -> Vec<v1::Resource> {
                 physical_id: "/srv/old".into(),
                 observed: "present".into(),
                 reason: "waits for server".into(),
+                ..Default::default()
             }],
             instance: 14,
             host: "host-a".into(),

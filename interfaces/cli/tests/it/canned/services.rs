@@ -188,6 +188,7 @@ impl Stacks for Canned {
             failures: vec![v1::CheckFailure {
                 resource: "server".into(),
                 message: "no live engine on host-b".into(),
+                ..Default::default()
             }],
         }))
     }
@@ -340,6 +341,7 @@ impl Stacks for Canned {
             .into(),
             reasons: vec!["page is being created by member 2".into()],
             blockers: vec!["page".into()],
+            ..Default::default()
         }))
     }
 }

@@ -14,6 +14,7 @@ use crate::misread::{Misread, Wanted};
 use crate::place::Step;
 use crate::tree::{Entry, NodeKind, NodeRef};
 use crate::{files, parameter};
+use anneal_definition::ProblemCode;
 
 impl<'t> Folder<'_, 't, '_> {
     pub(super) fn call(
@@ -279,7 +280,9 @@ impl<'t> Folder<'_, 't, '_> {
         };
         let folder = self.scope.level.folder;
         let Some((path, content)) = files::find(self.scope.files, folder, path) else {
-            return Err(self.error(entry.value, format!("the file {path:?} was not supplied")));
+            let message =
+                ProblemCode::MissingFile.message(format!("the file {path:?} was not supplied"));
+            return Err(self.error(entry.value, message.with("path", path)));
         };
         if content.len() > self.scope.limits.scalar_bytes {
             let limit = self.scope.limits.scalar_bytes;
@@ -357,9 +360,14 @@ impl<'t> Folder<'_, 't, '_> {
                 .parameters
                 .names()
                 .chain(parameter::PSEUDO.iter().copied());
-            return Err(self
-                .reporter
-                .unknown(entry.value, at, "parameter", name, known));
+            return Err(self.reporter.unknown_as(
+                ProblemCode::UnknownParameter,
+                entry.value,
+                at,
+                "parameter",
+                name,
+                known,
+            ));
         };
         self.uses.parameters.insert(name.to_owned());
         // Its own problem has been told.

@@ -22,6 +22,7 @@ use crate::misread::{Misread, Wanted, wanted};
 use crate::parameter::Parameters;
 use crate::place::{Place, Step};
 use crate::tree::{Entry, NodeKind, NodeRef};
+use anneal_definition::ProblemMessage;
 
 /// What a name in a reference is.
 pub(crate) enum Neighbour<'a> {
@@ -95,7 +96,11 @@ pub(crate) struct Folder<'a, 't, 'c> {
 type Folded = Result<Option<Value>, Reported>;
 
 impl<'t> Folder<'_, 't, '_> {
-    pub(crate) fn error(&mut self, node: NodeRef<'_>, message: impl Into<String>) -> Reported {
+    pub(crate) fn error(
+        &mut self,
+        node: NodeRef<'_>,
+        message: impl Into<ProblemMessage>,
+    ) -> Reported {
         let path = self.place.text();
         self.reporter.error(node, path, message)
     }

@@ -9,6 +9,7 @@ use super::{Folder, Neighbour};
 use crate::compile::nested::OF_MEMBER;
 use crate::function::{self, Function};
 use crate::tree::Entry;
+use anneal_definition::ProblemCode;
 
 /// Memory of a `get_attr` call beside the names in it, in bytes.
 const ATTRIBUTE_CALL_BYTES: usize = 400;
@@ -207,9 +208,14 @@ impl<'a, 't> Folder<'a, 't, '_> {
             Neighbour::Missing => {
                 let path = self.place.text();
                 let names = self.scope.neighbours.names();
-                Err(self
-                    .reporter
-                    .unknown(entry.value, path, "resource", resource, names))
+                Err(self.reporter.unknown_as(
+                    ProblemCode::UnknownResource,
+                    entry.value,
+                    path,
+                    "resource",
+                    resource,
+                    names,
+                ))
             }
         }
     }

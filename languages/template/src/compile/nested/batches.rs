@@ -163,7 +163,7 @@ pub(super) fn check_policy(policy: &Json, property: &'static str, known: &[&str]
         if !known.contains(&name.as_str()) {
             return Err((
                 property,
-                format!("there is no {name:?} here, but {}", known.join(", ")),
+                format!("there is no {name:?} here, but {}", known.join(", ")).into(),
             ));
         }
         check_batch(said, property)?;
@@ -176,12 +176,15 @@ pub(super) fn check_batch(batch: &Json, property: &'static str) -> Found<()> {
     for (name, said) in batch.as_object().into_iter().flatten() {
         if !KNOWN.contains(&name.as_str()) {
             let known = KNOWN.join(", ");
-            return Err((property, format!("there is no {name:?} here, but {known}")));
+            return Err((
+                property,
+                format!("there is no {name:?} here, but {known}").into(),
+            ));
         }
         if !said.is_null() && !said.as_f64().is_some_and(|number| number >= 0.0) {
             return Err((
                 property,
-                format!("{name} must be a number from 0 on, not {said}"),
+                format!("{name} must be a number from 0 on, not {said}").into(),
             ));
         }
     }

@@ -24,6 +24,7 @@ use crate::compile::resource::{ANYTHING, Outline, ResourceCompiler, Said, State}
 use crate::compile::{Nobody, Whole, decide};
 use crate::literal::Reporter;
 use crate::tree::Entry;
+use anneal_definition::ProblemMessage;
 
 /// The resources of a stack while they are compiled, those of all levels.
 #[derive(Default)]
@@ -244,7 +245,12 @@ impl<'a> ResourceCompiler<'a, '_> {
         self.group(*group, &properties, stem, scope, &mut forgotten, uses);
     }
 
-    pub(super) fn tell(&mut self, stem: &Stem<'_>, property: &str, message: String) {
+    pub(super) fn tell(
+        &mut self,
+        stem: &Stem<'_>,
+        property: &str,
+        message: impl Into<ProblemMessage>,
+    ) {
         let position = stem.entry.value.position();
         let path = match property {
             "" => format!("resources.{}", stem.entry.name()),

@@ -18,6 +18,7 @@ pub(super) use self::auto_scaling::keep_across_rollback;
 pub(crate) use self::deployed::{Deployed, former_names};
 pub(super) use self::removal::REMOVAL_POLICIES;
 use super::batches::{Batches, check_policy};
+use anneal_definition::ProblemMessage;
 
 /// A type whose resources are groups of others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -179,7 +180,7 @@ impl Group {
 /// The properties of a group.
 struct Given<'p>(&'p Entries);
 
-pub(super) type Found<T> = Result<T, (&'static str, String)>;
+pub(super) type Found<T> = Result<T, (&'static str, ProblemMessage)>;
 
 impl Given<'_> {
     /// A value that has to be known before anything is made; none if it is not given.
@@ -188,7 +189,7 @@ impl Given<'_> {
             None => Ok(None),
             Some(value) if value.is_pending() => Err((
                 name,
-                "it hangs on a value that a resource has only once it is there".to_owned(),
+                "it hangs on a value that a resource has only once it is there".into(),
             )),
             Some(value) => Ok(Some(value.to_json())),
         }
@@ -201,7 +202,7 @@ impl Given<'_> {
                 Some(size) => Ok(Some(size)),
                 None => Err((
                     name,
-                    format!("must be a whole number from 0 on, not {value}"),
+                    format!("must be a whole number from 0 on, not {value}").into(),
                 )),
             },
         }
@@ -210,7 +211,7 @@ impl Given<'_> {
     /// A resource as it stands in a property.
     fn resource(&self, property: &'static str) -> Found<Member> {
         let Some(Value::Map(said)) = self.0.get(property).map(|value| value.unmarked().0) else {
-            return Err((property, "must be a map with a type, known here".to_owned()));
+            return Err((property, "must be a map with a type, known here".into()));
         };
         let mut member = Member {
             name: String::new(),
@@ -228,18 +229,18 @@ impl Given<'_> {
                     let message = format!(
                         "its properties must be a map whose keys are known here, not {other}"
                     );
-                    return Err((property, message));
+                    return Err((property, message.into()));
                 }
                 ("metadata", _) => member.metadata = value.clone(),
                 ("type", _) => {}
                 (other, _) => {
                     let message = format!("has a type, properties and metadata, and no {other:?}");
-                    return Err((property, message));
+                    return Err((property, message.into()));
                 }
             }
         }
         match member.type_name.is_empty() {
-            true => Err((property, "needs the `type` of its members".to_owned())),
+            true => Err((property, "needs the `type` of its members".into())),
             false => Ok(member),
         }
     }
@@ -290,13 +291,13 @@ impl Given<'_> {
                     "must be a map whose keys are known here, not {}",
                     other.in_words()
                 );
-                return Err(("resource_properties", message));
+                return Err(("resource_properties", message.into()));
             }
         };
         let mut members = Vec::new();
         for (index, type_name) in types.enumerate() {
             let Some(type_name) = type_name.as_str() else {
-                return Err(("resources", "must be a list of types".to_owned()));
+                return Err(("resources", "must be a list of types".into()));
             };
             members.push(Member {
                 name: index.to_string(),
@@ -325,7 +326,8 @@ fn check_count(property: &'static str, count: usize, before: &Before<'_>) -> Fou
             format!(
                 "there is room for {} resources more, not for {count}",
                 before.most
-            ),
+            )
+            .into(),
         )),
         false => Ok(()),
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::compile::fold::{Folder, Neighbour};
 use crate::place::Step;
 use crate::tree::{Entry, NodeKind, NodeRef};
+use anneal_definition::ProblemCode;
 
 /// Reads `depends_on`: a name or a list of names. Problems are told.
 pub(super) fn read_depends_on<'t>(
@@ -63,7 +64,14 @@ fn add_dependency<'t>(
         Neighbour::Missing => {
             let path = folder.place.text();
             let known = folder.scope.neighbours.names();
-            folder.reporter.unknown(node, path, "resource", name, known);
+            folder.reporter.unknown_as(
+                ProblemCode::UnknownResource,
+                node,
+                path,
+                "resource",
+                name,
+                known,
+            );
         }
     }
 }

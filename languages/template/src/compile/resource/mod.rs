@@ -26,6 +26,7 @@ use crate::literal::{Reporter, write_json};
 use crate::place::{Place, Step};
 use crate::tree::{Entry, NodeKind, NodeRef};
 use crate::unwritten::Rules;
+use anneal_definition::ProblemCode;
 
 pub(crate) use said::Said;
 
@@ -359,6 +360,9 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         }
         let hosted = self.around.catalog.hosted_names();
         let message = message + &of_no_provider(&resolved, &hosted);
+        let message = ProblemCode::UnknownResourceType
+            .message(message)
+            .with("name", &resolved);
         let known = self.around.catalog.type_names().chain(registry.names());
         let known = known.chain(hosted.iter().map(String::as_str));
         self.collector.unknown_word(

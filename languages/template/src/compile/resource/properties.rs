@@ -11,6 +11,7 @@ use crate::fit::{Fitting, Misfit, PathStep};
 use crate::function::Function;
 use crate::place::{Place, Step};
 use crate::tree::{Entry, NodeKind, NodeRef};
+use anneal_definition::ProblemCode;
 
 /// Reads the properties of a resource against its schema.
 pub(super) struct PropertyReader<'x, 'a, 't, 'c> {
@@ -103,9 +104,11 @@ impl<'x, 't> PropertyReader<'x, '_, 't, '_> {
             }
             if property.required && property.default.is_none() && !given.contains(name.as_str()) {
                 let path = self.folder.place.text_with("properties");
+                let message = format!("the property {name:?} is required");
+                let message = ProblemCode::MissingProperty.message(message);
                 self.folder
                     .reporter
-                    .error(at, path, format!("the property {name:?} is required"));
+                    .error(at, path, message.with("name", name));
             }
         }
     }
@@ -169,7 +172,8 @@ impl<'x, 't> PropertyReader<'x, '_, 't, '_> {
         let Some(property) = schema.properties.get(name) else {
             if !schema.any_property {
                 let path = self.folder.place.text();
-                self.folder.reporter.unknown(
+                self.folder.reporter.unknown_as(
+                    ProblemCode::UnknownProperty,
                     at,
                     path,
                     "property",

@@ -13,6 +13,7 @@
 mod documents;
 mod external_types;
 mod logs;
+mod messages;
 mod responses;
 mod secret_set;
 mod source;
@@ -23,10 +24,10 @@ use std::{
     sync::Arc,
 };
 
+use anneal_definition::{nested::is_kept, provider::HOSTED};
 use anneal_planner::submit::{
     Refused, read_fragment, read_head, read_parameters, values::is_secret_by_type,
 };
-use anneal_definition::{nested::is_kept, provider::HOSTED};
 use anneal_provider::Registry;
 use anneal_statemachine::{
     StateMachine,

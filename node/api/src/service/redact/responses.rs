@@ -1,7 +1,7 @@
 //! Redacts resources, events, explanations and outputs.
 
-use anneal_planner::submit::values::is_secret_by_type;
 use anneal_definition::{Known, Lookup};
+use anneal_planner::submit::values::is_secret_by_type;
 use anneal_proto::v1::{self, watch_reply::Reply};
 use anneal_provider::shown_id;
 use anneal_statemachine::id::{InstanceId, StackId};
@@ -9,10 +9,15 @@ use futures_util::{Stream, StreamExt as _};
 use serde_json::{Map, Value};
 use tonic::Status;
 
-use super::Redactor;
+use super::{Redactor, messages::redact};
 use crate::{
     access::disclosure::Disclosure,
-    service::{Api, mask::MASK, resource::is_secret_id},
+    service::{
+        Api,
+        coded::{explained_reason, resource_reason},
+        mask::MASK,
+        resource::is_secret_id,
+    },
 };
 
 /// Kinds of events whose text does not quote an error, an id or a user. Any other kind is assumed to.
@@ -38,32 +43,8 @@ const ROUTINE_EVENTS: [&str; 19] = [
     "updated",
 ];
 
-/// The text before and after a physical id in the messages that the state machine stores. An empty
-/// string is the start or end of the message.
-///
-/// Provider messages are masked before they are stored, but these are not, and they outlive the
-/// secret that the id was made from. The id is therefore always masked.
-const QUOTED_IDS: [(&str, &str); 6] = [
-    ("its id ", " is held by instance "),
-    ("physical id ", " is held by another instance"),
-    (" has an object already: ", ""),
-    ("it is there as ", ""),
-    ("a late report told of ", ""),
-    ("", " is to be taken over"),
-];
-
 /// The secret attribute of a software deployment. Its keys are server ids, which are public.
 const DEPLOYMENTS: &str = "deployments";
-
-fn mask_quoted_ids(text: &mut String) {
-    for (before, after) in QUOTED_IDS {
-        if let Some(start) = text.find(before).map(|at| at + before.len())
-            && let Some(length) = text[start..].rfind(after)
-        {
-            text.replace_range(start..start + length, MASK);
-        }
-    }
-}
 
 impl Redactor {
     /// Masks the loaded secrets in free text.
@@ -96,9 +77,15 @@ impl Redactor {
         has_secret
     }
 
-    fn message(&self, text: &mut String) {
-        mask_quoted_ids(text);
-        self.text(text);
+    fn message(&self, message: &mut v1::CodedMessage) {
+        redact(message, |text| self.text(text));
+    }
+
+    /// Redacts the details of a resource's reason, and renders the reason from them.
+    fn reason(&self, reason: &mut String, details: &mut [v1::CodedMessage]) {
+        details.iter_mut().for_each(|it| self.message(it));
+        *reason = resource_reason(details);
+        self.text(reason);
     }
 
     /// Masks the physical id of `instance` if it contains a secret, or if the instance is gone and
@@ -122,12 +109,23 @@ impl Redactor {
             self.load_resource(&resource.failed);
         }
         self.physical_id(InstanceId(resource.instance), &mut resource.physical_id);
-        self.message(&mut resource.reason);
-        self.message(&mut resource.failure);
+        self.reason(&mut resource.reason, &mut resource.reason_details);
+        match &mut resource.failure_detail {
+            Some(detail) => {
+                self.message(detail);
+                resource.failure.clone_from(&detail.text);
+            }
+            None => self.text(&mut resource.failure),
+        }
+        for difference in &mut resource.differences {
+            self.text(&mut difference.path);
+            self.text(&mut difference.desired);
+            self.text(&mut difference.found);
+        }
         self.json(&mut resource.properties_json);
         for deposed in &mut resource.deposed {
             self.physical_id(InstanceId(deposed.instance), &mut deposed.physical_id);
-            self.message(&mut deposed.reason);
+            self.reason(&mut deposed.reason, &mut deposed.reason_details);
         }
         for attribute in &mut resource.attributes {
             self.attribute(&resource.r#type, attribute);
@@ -157,11 +155,15 @@ impl Redactor {
         }
         let horizon = self.loaded.borrow().batch.horizon;
         let is_too_old = horizon.is_some_and(|(revision, _)| event.revision < revision.0);
+        let mut message = event.message();
         match is_routine {
-            true => _ = self.loaded.borrow().secrets.scrub(&mut event.text),
-            false if is_too_old => MASK.clone_into(&mut event.text),
-            false => self.message(&mut event.text),
+            true => redact(&mut message, |text| {
+                _ = self.loaded.borrow().secrets.scrub(text)
+            }),
+            false if is_too_old => redact(&mut message, |text| MASK.clone_into(text)),
+            false => self.message(&mut message),
         }
+        (event.arguments, event.text) = (message.arguments, message.text);
         if event.physical_id.is_empty() {
             return;
         }
@@ -183,7 +185,11 @@ impl Redactor {
     pub(in crate::service) fn explanation(&self, resource: &str, reply: &mut v1::ExplainReply) {
         self.load_resource(resource);
         reply.blockers.iter().for_each(|it| self.load_resource(it));
-        reply.reasons.iter_mut().for_each(|it| self.message(it));
+        for (text, reason) in reply.reasons.iter_mut().zip(&mut reply.reason_details) {
+            reason.messages.iter_mut().for_each(|it| self.message(it));
+            *text = explained_reason(reason);
+            self.text(text);
+        }
     }
 
     /// Redacts the definition of a group member, which is template source with evaluated functions.
@@ -255,34 +261,4 @@ pub(in crate::service) fn redact_watch(
         }
         reply
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use anneal_statemachine::outcome::Rejection;
-
-    use super::*;
-
-    #[test]
-    fn ids_in_stored_messages_are_masked() {
-        let held = Rejection::PhysicalIdHeld {
-            physical_id: "s3cret".into(),
-        };
-        let has_object = Rejection::HasObject {
-            name: "db".into(),
-            physical_id: "s3cret".into(),
-        };
-        for mut text in [
-            held.to_string(),
-            has_object.to_string(),
-            "failed after 3 attempts: its id s3cret is held by instance 4".to_owned(),
-            "a person says: it is there as s3cret".to_owned(),
-            "a late report told of s3cret".to_owned(),
-            "s3cret is to be taken over".to_owned(),
-        ] {
-            let expected = text.replace("s3cret", MASK);
-            mask_quoted_ids(&mut text);
-            assert_eq!(text, expected);
-        }
-    }
 }

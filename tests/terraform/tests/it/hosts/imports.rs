@@ -23,7 +23,7 @@ fn a_create_in_which_the_provider_dies_takes_no_object_of_another_stack() {
     );
     stage.declare("second", &thing(&fault));
     anneal.ok(&["stack", "create", "second", "-f", "second.yaml"]);
-    let held = format!("its id {} is held by instance", made[0]);
+    let held = format!("physical id {} is held by instance", made[0]);
     stage.is_explained(&["stack", "explain", "second"], &[&held]);
     anneal.ok(&["stack", "delete", "second", "--wait=90s"]);
     anneal.ok(&["stack", "check", "first", "--wait"]);

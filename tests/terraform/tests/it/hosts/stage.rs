@@ -103,7 +103,7 @@ impl Stage {
         let member = eventually("it is being made", PATIENCE, || {
             let shown = self.anneal().json(&["resource", "show", "stack", "slow"])?;
             let reason = shown["reason"].as_str().unwrap_or_default();
-            let engine = reason.strip_prefix("create runs on engine ");
+            let engine = reason.strip_prefix("create in progress on engine ");
             let member = engine.and_then(|engine| engine.split('.').next()?.parse().ok());
             member.ok_or_else(|| shown.to_string())
         });

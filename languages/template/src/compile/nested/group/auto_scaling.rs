@@ -8,6 +8,7 @@ use serde_json::{Map, Value as Json, json};
 
 use super::{Before, Found, Given, Kept, Member, Members, check_count};
 use crate::compile::nested::batches::{Batches, check_batch};
+use anneal_definition::ProblemCode;
 
 /// The key of the member numbers. Absent if they are the `size` numbers from `first` on.
 const MEMBERS: &str = "members";
@@ -56,7 +57,7 @@ impl Numbers {
         if !allows_gaps && self.has_gaps() {
             let message = "the unhealthy members cannot be removed first at the cluster's \
                            feature level; run `anneal cluster upgrade`, then try again";
-            return Err(("", message.to_owned()));
+            return Err(("", message.into()));
         }
         Ok(())
     }
@@ -102,12 +103,17 @@ pub(super) fn members(given: &Given<'_>, before: &Before<'_>) -> Found<Members> 
     let (min, max) = (given.size("min_size")?, given.size("max_size")?);
     let (min, max) = (min.unwrap_or(0), max.unwrap_or(usize::MAX));
     if min > max {
-        return Err(("min_size", "it is more than `max_size`".to_owned()));
+        let message = ProblemCode::MinSizeAboveMaxSize.message("it is more than `max_size`");
+        return Err(("min_size", message));
     }
     let wanted = given.size("desired_capacity")?;
     if wanted.is_some_and(|wanted| !(min..=max).contains(&wanted)) {
         let message = format!("must be from `min_size` to `max_size`: from {min} to {max}");
-        return Err(("desired_capacity", message));
+        let message = ProblemCode::DesiredCapacityOutOfRange.message(message);
+        return Err((
+            "desired_capacity",
+            message.with("min", min).with("max", max),
+        ));
     }
     let member = given.resource("resource")?;
     let kept = Kept(before.kept);

@@ -142,7 +142,7 @@ fn entries(given: &Given<'_>, warnings: &mut Vec<String>) -> Found<BTreeSet<Stri
     for policy in policies.iter().filter_map(Json::as_array).flatten() {
         let Some(listed) = policy.get(RESOURCE_LIST).and_then(Json::as_array) else {
             let message = "each policy must be a map whose `resource_list` is a list".to_owned();
-            return Err((REMOVAL_POLICIES, message));
+            return Err((REMOVAL_POLICIES, message.into()));
         };
         // These are not errors, because a deployed template that has them must still compile.
         if policy.as_object().is_some_and(|keys| keys.len() > 1) {

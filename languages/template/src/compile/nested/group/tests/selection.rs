@@ -122,6 +122,7 @@ fn old_feature_level_refuses_gaps_and_numbers_consecutively() {
     };
     let three = scaling_group(3);
     let (_, message) = stack("1").try_resize(2, Some(&three.kept)).unwrap_err();
+    let message = message.text;
     assert!(message.contains("anneal cluster upgrade"), "{message}");
     let shrunk = stack("2").resize(2, &three);
     assert_eq!(names(&shrunk), "0 1");

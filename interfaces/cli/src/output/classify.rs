@@ -1,0 +1,85 @@
+//! Classifies events and reasons by their codes.
+//!
+//! Members before 0.2.0 send no codes, so each function falls back on the text that those releases
+//! send. FROZEN: the strings in this file belong to old releases, and must not be reworded.
+
+use anneal_client::{codes, v1};
+
+/// Whether a `created` event is about an imported object.
+pub(crate) fn is_import(event: &v1::Event) -> bool {
+    match event.code.as_str() {
+        "" => event.text.starts_with("taken over"),
+        code => code == codes::IMPORTED,
+    }
+}
+
+/// Whether the provider added a remark to a successful create or update.
+pub(crate) fn has_remark(event: &v1::Event) -> bool {
+    match event.code.as_str() {
+        "" => event.text.starts_with("done; "),
+        code => code == codes::APPLIED && event.argument("remark").is_some(),
+    }
+}
+
+/// Whether the reason of a failed resource already states that the resource has failed.
+pub(crate) fn reason_states_failure(resource: &v1::Resource) -> bool {
+    resource.phase == "failed"
+        && match resource.reason_details.first() {
+            None => resource.reason.starts_with("failed"),
+            Some(first) => first.code == codes::FAILED,
+        }
+}
+
+/// Returns a stack's reason without the parts that list failed or held resources.
+pub(crate) fn reason_without_resources(stack: &v1::Stack) -> String {
+    let parts: Vec<&str> = if stack.reason_details.is_empty() {
+        let is_list = |part: &&str| part.starts_with("failed: ") || part.starts_with("on hold, ");
+        stack.reason.split("; ").filter(|it| !is_list(it)).collect()
+    } else {
+        let lists = [codes::RESOURCES_FAILED, codes::RESOURCES_ON_HOLD];
+        let details = stack.reason_details.iter();
+        let others = details.filter(|it| !lists.contains(&it.code.as_str()));
+        others.map(|it| it.text.as_str()).collect()
+    };
+    parts.join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_failed_is_not_named_twice() {
+        let besides = |reason: &str| {
+            reason_without_resources(&v1::Stack {
+                reason: reason.into(),
+                ..Default::default()
+            })
+        };
+        assert_eq!(besides("failed: a, b"), "");
+        assert_eq!(
+            besides("the stack is halted by a failure; failed: a"),
+            "the stack is halted by a failure"
+        );
+    }
+
+    #[test]
+    fn codes_take_precedence_over_text() {
+        let event = |code: &str, text: &str| v1::Event {
+            code: code.into(),
+            text: text.into(),
+            ..Default::default()
+        };
+        assert!(is_import(&event(codes::IMPORTED, "")));
+        assert!(!is_import(&event(codes::APPLIED, "taken over")));
+        assert!(!has_remark(&event(codes::APPLIED, "done; slowly")));
+        let details = [(codes::STACK_PAUSED, "a"), (codes::RESOURCES_FAILED, "b")];
+        let stack = v1::Stack {
+            reason_details: details
+                .map(|(code, text)| event(code, text).message())
+                .into(),
+            ..Default::default()
+        };
+        assert_eq!(reason_without_resources(&stack), "a");
+    }
+}

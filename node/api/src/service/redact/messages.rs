@@ -1,0 +1,73 @@
+//! Redacts coded messages: masks their arguments, then renders their text again.
+
+use anneal_proto::v1;
+use anneal_statemachine::message::{Message, PHYSICAL_ID};
+
+use crate::service::{coded::coded, mask::MASK};
+
+/// Applies `scrub` to every string argument and to the text.
+///
+/// A physical id is always masked. Provider messages are masked before they are stored, but the
+/// state machine's are not, and they outlive the secret that the id was made from.
+pub(super) fn redact(wire: &mut v1::CodedMessage, scrub: impl Fn(&mut String)) {
+    match Message::from_parts(&wire.code, |name| wire.argument(name)) {
+        Some(mut message) => {
+            for (name, argument) in message.texts_mut() {
+                let mut text = argument.to_string();
+                scrub(&mut text);
+                *argument = if name == PHYSICAL_ID { MASK } else { &text }.into();
+            }
+            *wire = coded(&message);
+        }
+        // Events of the kind `begun` have no code.
+        None => wire.arguments.clear(),
+    }
+    scrub(&mut wire.text);
+}
+
+#[cfg(test)]
+mod tests {
+    use anneal_statemachine::{event::EventKind, message::stored::decode};
+
+    use super::*;
+
+    #[test]
+    fn ids_in_stored_messages_are_masked() {
+        for (kind, stored) in [
+            (
+                EventKind::Resolved,
+                "physical id s3cret is held by another instance",
+            ),
+            (
+                EventKind::Resolved,
+                "not imported: resource db has an object already: s3cret",
+            ),
+            (EventKind::Failed, "its id s3cret is held by instance 4"),
+            (EventKind::Forgotten, "its id s3cret is held by instance 4"),
+            (EventKind::Resolved, "a person says: it is there as s3cret"),
+            (EventKind::IdKept, "a late report told of s3cret"),
+            (EventKind::Resolved, "s3cret is to be taken over"),
+        ] {
+            let mut wire = coded(&decode(kind, stored));
+            let expected = wire.text.replace("s3cret", MASK);
+            redact(&mut wire, |_| {});
+            assert_eq!(wire.text, expected);
+            assert_eq!(wire.argument(PHYSICAL_ID), Some(MASK));
+        }
+    }
+
+    #[test]
+    fn secrets_are_masked_in_every_argument() {
+        let secret = "7391";
+        for info in Message::ALL {
+            let mut message = Message::from_parts(info.code, |_| Some("1")).unwrap();
+            for (_, text) in message.texts_mut() {
+                *text = secret.into();
+            }
+            let mut wire = coded(&message);
+            redact(&mut wire, |text| *text = text.replace(secret, MASK));
+            assert_eq!(wire.code, info.code);
+            assert!(!format!("{wire:?}").contains(secret), "{wire:?}");
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! Stable codes that clients match on in place of message texts.
+//!
+//! The complete tables of message and problem codes belong to the crates that produce them. The
+//! member's tests check the constants here against those tables.
+
+use std::collections::BTreeMap;
+
+use crate::v1;
+
+macro_rules! message_codes {
+    ($($name:ident = $code:literal,)+) => {
+        $(
+            #[doc = concat!("The message code `", $code, "`.")]
+            pub const $name: &str = $code;
+        )+
+
+        /// Every message code that has a constant in this module.
+        pub const MESSAGE_CONSTANTS: &[&str] = &[$($name),+];
+    };
+}
+
+message_codes! {
+    ACTION_ABORTED = "action_aborted",
+    ACTION_RESTRICTED = "action_restricted",
+    APPLIED = "applied",
+    DELETED_BEFORE_REPLACEMENT = "deleted_before_replacement",
+
+    FAILED = "failed",
+    HOOK_CLEARED = "hook_cleared",
+    HOOK_REACHED = "hook_reached",
+    IMPORTED = "imported",
+    MARKED_HEALTHY = "marked_healthy",
+    MARKED_UNHEALTHY = "marked_unhealthy",
+    READ_TIMED_OUT = "read_timed_out",
+    RESOURCES_FAILED = "resources_failed",
+    RESOURCES_ON_HOLD = "resources_on_hold",
+    STACK_PAUSED = "stack_paused",
+    STACK_TIMED_OUT = "stack_timed_out",
+    WAIT_CONDITION_FAILED = "wait_condition_failed",
+    WAIT_CONDITION_TIMED_OUT = "wait_condition_timed_out",
+}
+
+/// Every value of [`v1::ErrorDetail::reason`], with its description.
+#[rustfmt::skip]
+pub const ALL_ERROR_REASONS: &[(&str, &str)] = &[
+    ("action_in_flight", "An action on the resource is in progress."),
+    ("base_moved", "The stack is no longer at the base revision of the request."),
+    ("busy", "The member has no free connection."),
+    ("cluster_before_works", "The cluster cannot be resumed while the cluster that it was restored from is still running."),
+    ("dangling_reference", "A resource depends on a resource that does not exist."),
+    ("deleting", "The stack is being deleted."),
+    ("duplicate_resource", "A change lists the same resource twice."),
+    ("engine_not_live", "The engine has expired or registered again."),
+    ("has_object", "The resource already has a different object."),
+    ("history_gone", "The events after the requested position have expired."),
+    ("host_is_live", "The host still has a live engine."),
+    ("host_not_found", "The host is unknown."),
+    ("host_unreachable", "No member on the resource's host responds."),
+    ("internal", "The member failed because of a bug or a storage error."),
+    ("invalid_argument", "A field of the request is invalid."),
+    ("invalid_template", "The template, environment or parameters have problems, which the error lists."),
+    ("leader_unreachable", "The member cannot reach the leader."),
+    ("leadership_lost", "The leader changed while the request was being committed."),
+    ("level_held_back", "A member is unreachable or does not support the next feature level."),
+    ("loses_quorum", "The membership change would leave the cluster without a quorum."),
+    ("no_leader", "No leader is elected."),
+    ("no_logs", "The resource has no logs."),
+    ("no_memory", "The member does not have enough memory for the request."),
+    ("no_quorum", "A majority of the voters does not respond."),
+    ("no_successor", "No other member can become the leader."),
+    ("no_such_member", "The member does not exist."),
+    ("not_allowed", "The caller's role does not permit the call."),
+    ("not_at_hook", "The resource is not waiting at that hook."),
+    ("not_authenticated", "The caller's credentials are missing or invalid."),
+    ("not_leader", "The member is not the leader."),
+    ("not_on_hold", "No instance of the resource is on hold."),
+    ("not_restarted", "The resource could not be restarted."),
+    ("not_there_yet", "The resource has no object yet."),
+    ("not_voter", "The member is not a voter."),
+    ("nothing_to_import", "The resource's type has no external object."),
+    ("page_token", "The page token is invalid."),
+    ("physical_id_held", "The physical id belongs to another instance."),
+    ("plan_stale", "The stack has changed since the plan was made."),
+    ("plan_unknown", "The approved plan cannot be verified, because a provider cannot plan now."),
+    ("rejected", "The state machine rejected the request for another reason."),
+    ("request_too_old", "The request id is older than the deduplication window."),
+    ("resource_not_found", "The resource does not exist."),
+    ("resource_protected", "The change would delete or replace a protected resource."),
+    ("revision_gone", "The revision has expired from the history."),
+    ("revision_not_found", "The revision does not exist."),
+    ("rollback_not_due", "No automatic rollback of the revision is pending."),
+    ("stack_changed", "The stack changed while it was being read."),
+    ("stack_exists", "A stack with that name already exists."),
+    ("stack_not_found", "The stack does not exist."),
+    ("stack_protected", "The stack is protected."),
+    ("stage_incomplete", "Parts of a staged change are missing."),
+    ("stopped", "The member has stopped."),
+    ("stopping", "The member is shutting down."),
+    ("takes_no_signals", "The resource's type does not accept signals."),
+    ("token_exists", "A token with that id already exists."),
+    ("token_not_found", "The token does not exist."),
+    ("too_busy", "The stack changed too often for the request to be committed."),
+    ("too_large", "The request exceeds a size limit."),
+    ("too_many_resources", "The stack would exceed the limit on resources."),
+    ("too_many_signals", "The resource has reached its limit on signals."),
+    ("too_many_tokens", "The cluster has reached its limit on tokens."),
+    ("type_not_found", "The resource type is unknown."),
+    ("wrong_member", "The request was addressed to a different member or cluster."),
+];
+
+fn argument<'a>(arguments: &'a BTreeMap<String, String>, name: &str) -> Option<&'a str> {
+    arguments.get(name).map(String::as_str)
+}
+
+impl v1::CodedMessage {
+    /// Returns the argument with this name.
+    pub fn argument(&self, name: &str) -> Option<&str> {
+        argument(&self.arguments, name)
+    }
+}
+
+impl v1::Problem {
+    /// Returns the argument with this name.
+    pub fn argument(&self, name: &str) -> Option<&str> {
+        argument(&self.arguments, name)
+    }
+}
+
+impl v1::Event {
+    /// Returns the argument with this name.
+    pub fn argument(&self, name: &str) -> Option<&str> {
+        argument(&self.arguments, name)
+    }
+
+    /// Returns the event's code, arguments and text as one message.
+    pub fn message(&self) -> v1::CodedMessage {
+        v1::CodedMessage {
+            code: self.code.clone(),
+            arguments: self.arguments.clone(),
+            text: self.text.clone(),
+        }
+    }
+}

@@ -1,0 +1,376 @@
+//! Every message code with its description, arguments and text.
+//!
+//! Codes and argument names are public API and never change. Texts may be reworded freely. The doc
+//! comment of each row is its description in the reference manual, and must be a single line.
+
+use super::render::{and_more, duration, listing, plural, suffix};
+use super::{Argument, Category, CodeInfo, messages};
+use crate::id::Text;
+
+messages! {
+    Event {
+        /// A new revision was accepted.
+        Revised { revision: u64, author: Option<Text> } = "revised"
+            => ("revision {revision}{}", suffix(", by ", author));
+        /// A new revision restores the earlier revision `target`.
+        RolledBack { revision: u64, target: u64, author: Option<Text> } = "rolled_back"
+            => ("revision {revision}: rollback to revision {target}{}", suffix(", by ", author));
+        /// The same template was submitted again.
+        Unchanged = "unchanged" => ("resubmitted without changes");
+        /// The stack was paused or cancelled.
+        ActionsStopped = "actions_stopped" => ("no new actions will start");
+        /// The stack was resumed.
+        Resumed = "resumed" => ("actions can start again");
+        /// Deletion of the stack has started.
+        Deleting = "deleting" => ("deleting all resources");
+        /// The stack is being removed without deleting its objects.
+        Abandoning = "abandoning"
+            => ("removing all resources from the state without deleting their objects");
+        /// The stack no longer exists.
+        StackDeleted = "stack_deleted" => ("the stack was deleted");
+        /// Every resource matches the template.
+        Converged = "converged" => ("all resources are up to date");
+        /// The stack has not converged, and no action can start.
+        Stuck = "stuck" => ("no resource can make progress");
+        /// A failed resource halted the stack or triggered a rollback.
+        StoppedByFailure { resource: Text } = "stopped_by_failure"
+            => ("resource {resource} failed");
+        /// A drift check has started.
+        CheckStarted = "check_started" => ("checking all resources for drift");
+        /// A drift check found no differences.
+        CheckPassed = "check_passed" => ("no drift detected");
+        /// The stack's current revision was saved as a snapshot.
+        SnapshotTaken = "snapshot_taken" => ("the current revision was saved");
+        /// A create or update succeeded; `remark` is a note from the provider.
+        Applied { remark: Option<Text> } = "applied" => ("done{}", suffix("; ", remark));
+        /// An existing object was imported instead of created.
+        Imported { remark: Option<Text> } = "imported"
+            => ("imported an existing object{}", suffix("; ", remark));
+        /// The object that `external_id` references exists.
+        ExternalObjectFound = "external_object_found"
+            => ("the external object exists and is only read");
+        /// An object was deleted.
+        InstanceDeleted { remark: Option<Text> } = "instance_deleted"
+            => ("deleted{}", suffix("; ", remark));
+        /// An object was removed from the state under `deletion_policy: retain`.
+        Retained = "retained" => ("retained: removed from the state, not deleted");
+        /// The resource is replaced because its type changed.
+        TypeChanged = "type_changed" => ("the resource type changed");
+        /// The resource is replaced because an operator marked it unhealthy.
+        ReplacingUnhealthy = "replacing_unhealthy" => ("the resource was marked unhealthy");
+        /// The old object is deleted first because its replacement needs the same name.
+        NameInUse = "name_in_use" => ("the name is in use, so the old object is deleted first");
+        /// The object is deleted because a dependency is being replaced.
+        DeletedBeforeDependency { dependency: Text } = "deleted_before_dependency"
+            => ("deleted before its dependency {dependency}, which is being replaced");
+        /// The object is deleted before its replacement exists, although it has dependents.
+        DeletedBeforeReplacement { dependent: Text, more: Option<u64> } = "deleted_before_replacement"
+        => (
+            "deleted before its replacement, although still referenced by {dependent}{}",
+            and_more(more.unwrap_or(0))
+        );
+        /// A removed resource is deleted early so that a dependency can be replaced.
+        DeletedToUnblockDependency { dependent: Text, more: Option<u64> } = "deleted_to_unblock_dependency"
+        => (
+            "deleted so that a dependency can be replaced, although still referenced by \
+             {dependent}{}",
+            and_more(more.unwrap_or(0))
+        );
+        /// A removed resource is deleted early because `resource` needs its name.
+        DeletedToFreeName { resource: Text, dependent: Text, more: Option<u64> } = "deleted_to_free_name"
+        => (
+            "deleted to free the name for {resource}, although still referenced by \
+             {dependent}{}",
+            and_more(more.unwrap_or(0))
+        );
+        /// A replaced instance matches the template again and is current.
+        InstanceReused = "instance_reused" => ("reusing the previous instance");
+        /// A renamed resource keeps its object.
+        Moved { previous_name: Text } = "moved"
+            => ("keeping the object created as {previous_name}");
+        /// The replacement could not be created, so the previous definition is recreated.
+        RestoreStarted = "restore_started"
+            => ("the replacement could not be created; restoring the previous definition");
+        /// The engine was lost during an action, whose outcome is unknown.
+        EngineLost { member: u64 } = "engine_lost" => ("the engine of member {member} was lost");
+        /// The only host that knew the outcome of an action was forgotten.
+        CallLostWithHost { host: Text } = "call_lost_with_host"
+            => ("host {host} is gone, so the outcome of the call is unknown");
+        /// The object was removed from the state because its host was forgotten.
+        ObjectLostWithHost { host: Text } = "object_lost_with_host" => ("host {host} is gone");
+        /// Another instance is recorded under the same name; a refresh will decide.
+        NameDisputed { instance: u64 } = "name_disputed"
+            => ("instance {instance} is recorded under the same name");
+        /// The object is gone, because another instance was found under its name.
+        NameTakenOver { instance: u64 } = "name_taken_over"
+            => ("instance {instance} was found under the same name");
+        /// A refresh found the object that the interrupted action was to produce.
+        RefreshedMatching = "refreshed_matching" => ("refreshed: exists and matches the template");
+        /// A refresh found the object in a different state.
+        RefreshedDifferent = "refreshed_different"
+            => ("refreshed: exists, but differs from the template");
+        /// A refresh confirmed that the object does not exist.
+        RefreshedAbsent = "refreshed_absent" => ("refreshed: does not exist");
+        /// A refresh found no object, but the interrupted call may still create one.
+        RefreshedNotYetPresent = "refreshed_not_yet_present" => ("refreshed: does not exist yet");
+        /// A refresh found that a known object no longer exists.
+        RefreshedGone = "refreshed_gone" => ("refreshed: no longer exists");
+        /// An update found that the object no longer exists.
+        GoneBeforeUpdate = "gone_before_update" => ("the object to update no longer exists");
+        /// A vanished object was removed from the state.
+        Gone = "gone" => ("the object no longer exists");
+        /// A late report named an object, which is tracked from now on.
+        LateIdRecorded { physical_id: Text } = "late_id_recorded"
+            => ("a late report named the object {physical_id}");
+        /// Drift detection found that the object no longer exists.
+        Vanished = "vanished" => ("the object has vanished");
+        /// A drifted object matches the template again.
+        DriftCleared = "drift_cleared" => ("the object matches the template again");
+        /// An operator removed the unhealthy mark.
+        MarkedHealthy { reason: Option<Text> } = "marked_healthy"
+            => ("marked healthy{}", suffix(": ", reason));
+        /// An operator marked the object unhealthy.
+        MarkedUnhealthy { reason: Option<Text> } = "marked_unhealthy"
+            => ("marked unhealthy{}", suffix(": ", reason));
+        /// The resource's failures were cleared so that it is retried.
+        RetryRequested = "retry_requested" => ("retry requested");
+        /// The resource will adopt the object that a lost cluster created for it.
+        AdoptionScheduled = "adoption_scheduled"
+            => ("the object left by the lost cluster will be adopted");
+        /// The resource will import an existing object.
+        ImportScheduled { physical_id: Text } = "import_scheduled"
+            => ("{physical_id} will be imported");
+        /// The object to import belongs to another instance.
+        ImportBlocked { physical_id: Text } = "import_blocked"
+            => ("physical id {physical_id} is held by another instance");
+        /// An import was skipped because the resource has a different object.
+        ImportSkippedHasObject { resource: Text, physical_id: Text } = "import_skipped_has_object"
+            => ("not imported: resource {resource} already has an object: {physical_id}");
+        /// An import was skipped because the resource does not exist.
+        ImportSkippedNotFound { resource: Text } = "import_skipped_not_found"
+            => ("not imported: resource {resource} not found");
+        /// An import was skipped because an action on the resource is in progress.
+        ImportSkippedInProgress { resource: Text } = "import_skipped_in_progress"
+            => ("not imported: an action on resource {resource} is in progress");
+        /// An import was skipped because the resource's type has no external object.
+        ImportSkippedUnsupported { resource: Text } = "import_skipped_unsupported"
+            => ("not imported: the type of resource {resource} has no external object");
+        /// An operator confirmed that the object exists.
+        ResolvedPresent { physical_id: Text } = "resolved_present"
+            => ("resolved by an operator: the object exists as {physical_id}");
+        /// An operator confirmed that the object does not exist.
+        ResolvedAbsent = "resolved_absent"
+            => ("resolved by an operator: the object does not exist");
+        /// An operator abandoned an object that cannot be deleted.
+        ResolvedAbandoned = "resolved_abandoned"
+            => ("resolved by an operator: removed from the state, not deleted");
+        /// An operator assigned this object's name to another instance.
+        ResolvedReassigned { instance: u64 } = "resolved_reassigned"
+            => ("resolved by an operator: the name belongs to instance {instance}");
+        /// The resource received a signal.
+        SignalReceived { id: Text } = "signal_received" => ("signal {id}");
+        /// The action completes when the resource receives a signal.
+        SignalExpected = "signal_expected" => ("waiting for a signal");
+        /// The action (`CREATE`, `UPDATE` or `DELETE`) stopped at a hook.
+        HookReached { action: Text, hook: Text } = "hook_reached"
+            => ("paused until the {hook} hook is cleared");
+        /// A hook was cleared.
+        HookCleared { hook: Text } = "hook_cleared" => ("the {hook} hook was cleared");
+        /// An engine joined the cluster.
+        EngineRegistered { member: u64, host: Text } = "engine_registered"
+            => ("engine of member {member} on host {host}");
+        /// An engine's lease expired.
+        EngineExpired { engine: Text } = "engine_expired"
+            => ("the lease of engine {engine} expired");
+        /// An engine is shutting down and accepts no new work.
+        EngineDraining { engine: Text } = "engine_draining"
+            => ("engine {engine} accepts no new work");
+        /// An operator drained a member.
+        MemberDrained { member: u64 } = "member_drained" => ("member {member} is drained");
+        /// An operator returned a drained member to service.
+        MemberUndrained { member: u64 } = "member_undrained"
+            => ("member {member} is back in service");
+        /// An operator declared a host permanently lost.
+        HostForgotten { host: Text } = "host_forgotten" => ("host {host}");
+    }
+
+    Failure {
+        /// Free text from a provider or an engine, such as an error or a list of differences.
+        External { text: Text } = "external" => ("{text}");
+        /// The action succeeded, but the object is unhealthy.
+        Unhealthy = "unhealthy" => ("the object exists, but is unhealthy");
+        /// The provider returned an id that belongs to another instance.
+        IdConflict { physical_id: Text, instance: u64 } = "id_conflict"
+            => ("physical id {physical_id} is held by instance {instance}");
+        /// The engine reported a result that is impossible for the action.
+        UnexpectedResult { result: Text } = "unexpected_result"
+            => ("the engine reported a result that does not match the action: {result}");
+        /// The change requires replacing a protected resource.
+        ReplacementProtected { reason: Text } = "replacement_protected"
+            => ("the resource must be replaced, but is protected: {reason}");
+        /// The change requires replacing a dependent that must not be replaced.
+        DependentProtected { dependent: Text, reason: Text } = "dependent_protected"
+            => ("the resource must be replaced, but its dependent {dependent} cannot be: {reason}");
+        /// The previous definition cannot be restored.
+        RestoreImpossible = "restore_impossible" => (
+            "cannot restore the previous definition: it references a resource that is no longer \
+             a dependency"
+        );
+        /// The provider still waits for a signal after its own deadline.
+        SignalOverdue = "signal_overdue" => ("still waiting for a signal after the deadline");
+        /// `restricted_actions` forbids the `update` or `replace` that the change requires.
+        ActionRestricted { action: Text } = "action_restricted"
+            => ("{action} is forbidden by restricted_actions");
+        /// A wait condition did not receive enough signals in time.
+        WaitConditionTimedOut { reason: Text } = "wait_condition_timed_out"
+            => ("timed out: {reason}");
+        /// A wait condition received a failure signal.
+        WaitConditionFailed { reason: Text } = "wait_condition_failed"
+            => ("received a failure signal: {reason}");
+        /// The action was still running when the stack timed out.
+        ActionAborted { action: Text } = "action_aborted" => ("{action} aborted");
+        /// A drift check could not read the resource.
+        ReadFailed = "read_failed" => ("the resource could not be read");
+        /// A drift check could not read the resource within the provider's timeout.
+        ReadTimedOut = "read_timed_out" => ("reading the resource timed out");
+    }
+
+    Wait {
+        /// The action can start and has not been assigned yet.
+        Ready = "ready" => ("ready, waiting for an engine");
+        /// The stack already runs as many actions as its parallelism allows.
+        ParallelismLimit { limit: u64 } = "parallelism_limit"
+            => ("ready, waiting for a free slot: the stack's parallelism is {limit}");
+        /// An action is running.
+        InProgress { action: Text, engine: Text } = "in_progress"
+            => ("{action} in progress on engine {engine}");
+        /// `count` dependencies have not settled; `dependency` is one of them.
+        WaitingForDependencies { dependency: Text, count: u64 } = "waiting_for_dependencies"
+            => ("waiting for {dependency}{}", and_more(count.saturating_sub(1)));
+        /// Actions are running on resources that depend on this one.
+        WaitingForDependents { count: u64 } = "waiting_for_dependents"
+            => ("waiting for actions on {} to finish", plural(*count, "dependent"));
+        /// The object cannot be deleted while a dependent exists.
+        StillRequired { dependent: Text } = "still_required" => ("still required by {dependent}");
+        /// The replaced object is deleted once its replacement has settled.
+        WaitingForReplacement = "waiting_for_replacement"
+            => ("waiting for the replacement to settle");
+        /// The replaced instance must be deleted first.
+        WaitingForPredecessor { instance: u64 } = "waiting_for_predecessor"
+            => ("waiting for the replaced instance {instance} to be deleted");
+        /// The current instance is unusable and must be deleted first.
+        WaitingForTainted { instance: u64 } = "waiting_for_tainted"
+            => ("waiting for the tainted instance {instance} to be deleted");
+        /// Another instance holds the name and must be deleted first.
+        WaitingForName { instance: u64 } = "waiting_for_name"
+            => ("waiting for instance {instance}, which holds the name, to be deleted");
+        /// A dependency in an unknown state must be refreshed first.
+        WaitingForRefresh { instance: u64 } = "waiting_for_refresh"
+            => ("waiting for the required instance {instance} to be refreshed");
+        /// An interrupted call may still take effect.
+        WaitingForLateEffect { remaining_ms: u64 } = "waiting_for_late_effect"
+            => ("an interrupted call may still take effect for {}", duration(*remaining_ms));
+        /// An attempt failed and will be retried.
+        BackingOff { attempts: u64, remaining_ms: u64 } = "backing_off"
+            => ("retrying in {}, after attempt {attempts}", duration(*remaining_ms));
+        /// The resource has used up its attempts.
+        Failed { attempts: u64 } = "failed" => ("failed after {}", plural(*attempts, "attempt"));
+        /// The provider cannot determine whether the object exists.
+        OnHold { instance: u64 } = "on_hold" => (
+            "cannot determine whether instance {instance} exists: check manually, then run \
+             `anneal resource resolve`"
+        );
+        /// As `on_hold`, with the names that `anneal resource resolve` needs.
+        ResolveRequired { instance: u64, stack: Text, resource: Text } = "resolve_required" => (
+            "cannot determine whether instance {instance} exists (see its events): check \
+             manually, then run `anneal resource resolve {stack} {resource} --absent` or \
+             `anneal resource resolve {stack} {resource} --present=ID`"
+        );
+        /// The resource's dependencies are bound to different hosts.
+        HostsDiffer { host: Text, other_host: Text } = "hosts_differ"
+            => ("the dependencies are on different hosts: {host} and {other_host}");
+        /// The resource's host has no live engine.
+        HostUnavailable { host: Text } = "host_unavailable" => (
+            "host {host} has no live engine: start a member on that host, or, if the host is \
+             permanently lost, run `anneal engine forget {host}` and change any placement that \
+             names it"
+        );
+        /// Only a host without a live engine knows the outcome of an interrupted call.
+        CallHostUnavailable { action: Text, host: Text } = "call_host_unavailable" => (
+            "the {action} started on host {host}, which alone knows the outcome and has no live \
+             engine: start a member on that host, or, if the host is permanently lost, run \
+             `anneal engine forget {host}`"
+        );
+        /// No live engine on the resource's host supports its type.
+        TypeUnavailableOnHost { host: Text, type_name: Text } = "type_unavailable_on_host"
+            => ("no live engine on host {host} supports the type {type_name}");
+        /// No live engine supports the resource's type.
+        TypeUnavailable { type_name: Text } = "type_unavailable"
+            => ("no live engine supports the type {type_name}");
+        /// No running worker provides the resource's type.
+        NoWorker { type_name: Text } = "no_worker"
+            => ("no running worker provides the type {type_name}: start a worker");
+        /// No eligible engine has a label that the placement requires.
+        LabelMissing { label: Text, value: Text } = "label_missing"
+            => ("no eligible engine has the label {label}={value}, which the placement requires");
+        /// Every eligible engine is drained.
+        EnginesDrained = "engines_drained" => (
+            "every eligible engine is drained: run `anneal cluster undrain` to return one to \
+             service"
+        );
+        /// The action completes when the resource receives a signal.
+        WaitingForSignal { remaining_ms: Option<u64> } = "waiting_for_signal" => (
+            "waiting for a signal{}",
+            suffix(", for up to ", &remaining_ms.map(|ms| duration(ms).into()))
+        );
+        /// The resource waits until a hook is cleared.
+        WaitingAtHook { hook: Text } = "waiting_at_hook"
+            => ("waiting for the {hook} hook to be cleared");
+        /// The replacement failed, and the previous definition is being recreated.
+        Restoring = "restoring" => ("restoring the previous definition");
+        /// The resource matches the template.
+        Settled = "settled" => ("settled");
+    }
+
+    Status {
+        /// The stack is paused.
+        StackPaused = "stack_paused" => ("the stack is paused");
+        /// The cluster is paused, by an operator or after a restore.
+        ClusterPaused = "cluster_paused" => ("the cluster is paused");
+        /// A resource failed, and `on_failure` is `halt`.
+        StackHalted = "stack_halted" => ("the stack is halted by a failure");
+        /// The stack's timeout has passed.
+        StackTimedOut = "stack_timed_out" => ("the stack timed out");
+        /// A resource failed, and `on_failure` is `rollback`.
+        RollbackPending = "rollback_pending" => ("the stack is about to be rolled back");
+        /// A large change is still being written to the state.
+        ChangePending = "change_pending" => ("a change to the stack is still being processed");
+        /// Resources have failed: those in `names` (comma-separated), and `more` others.
+        ResourcesFailed { first: Option<Text>, names: Option<Text>, more: u64 } = "resources_failed"
+            => ("{}", listing("failed", names, *more));
+        /// Resources need an operator's decision; arguments as for `resources_failed`.
+        ResourcesOnHold { first: Option<Text>, names: Option<Text>, more: u64 } = "resources_on_hold"
+            => ("{}", listing("on hold", names, *more));
+        /// The stack cannot progress; `cause` is the code of the resource's wait reason.
+        ResourceBlocked { resource: Text, cause: Text, reason: Text } = "resource_blocked"
+            => ("{resource}: {reason}");
+        /// As `resource_blocked`, for a resource of a stack that is being deleted.
+        DeletionBlocked { resource: Text, cause: Text, reason: Text } = "deletion_blocked"
+            => ("{resource} (to be deleted): {reason}");
+        /// Resources have drifted, and the drift policy is `report`.
+        ResourcesDrifted { count: u64 } = "resources_drifted"
+            => ("{count} drifted (reported, not repaired)");
+        /// The object no longer exists, and the drift policy is `report`.
+        DriftVanished = "drift_vanished" => ("drifted (not repaired): the object has vanished");
+        /// The object differs from the template, and the drift policy is `report`.
+        DriftChanged = "drift_changed"
+            => ("drifted (not repaired): the object differs from the template");
+        /// The object is unhealthy, and the drift policy is `report`.
+        DriftUnhealthy = "drift_unhealthy" => ("drifted (not repaired): the object is unhealthy");
+        /// The object is marked unhealthy; the stack's next change replaces it.
+        ReplacementDeferred = "replacement_deferred"
+            => ("marked for replacement by the stack's next change");
+        /// The object is marked unhealthy and is replaced as soon as possible.
+        ReplacementPending = "replacement_pending" => ("marked for replacement");
+    }
+}
