@@ -1,13 +1,13 @@
 heat_template_version: 2021-04-16
 description: >
-  A bucket, and a server in a network of its own, by Terraform's provider for AWS. `anneal up examples/aws.yaml` makes them in the
-  account that the environment names (AWS_PROFILE, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY). `make demo-aws` needs none.
+  An S3 bucket and a server in its own VPC, managed with the Terraform AWS provider. `anneal up examples/aws.yaml` creates them in
+  the account selected by AWS_PROFILE, or by AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. `make demo-aws` needs no account.
 
 parameters:
   name:
     type: string
     default: anneal-demo
-    description: What the objects are called.
+    description: Name used for the created resources.
   region:
     type: string
     default: eu-west-1
@@ -23,7 +23,7 @@ resources:
   files:
     type: aws_s3_bucket
     properties:
-      # Names of buckets are taken all over the world, so this one gets an end of its own.
+      # Bucket names are globally unique, so the provider appends a unique suffix.
       bucket_prefix: { list_join: ["-", [{ get_param: name }, ""]] }
       tags: { owner: { get_param: name } }
 

@@ -1,13 +1,13 @@
 heat_template_version: 2021-04-16
 
 description: >
-  Thirty slow commands in three layers, to watch a failover with: kill a member while it converges.
+  Thirty slow commands in three layers, for demonstrating failover: kill a member while the stack converges.
 
 parameters:
   seconds:
     type: number
     default: 2
-    description: how long each command takes
+    description: Duration of each command, in seconds.
 
 resources:
   layers:

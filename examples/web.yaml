@@ -1,20 +1,20 @@
 heat_template_version: 2021-04-16
 
 description: >
-  A small site: a directory, a secret, a configuration file with the secret in it, pages, a real web server with a health
-  check, a look at its status through its own API, and a slow announcement of each change of a page.
-  To try it by hand: anneal up -f examples/web.yaml
+  A small website: a directory, a secret, a configuration file containing the secret, pages, a web server with a health
+  check, a request to the server's status API, and a slow command that runs whenever a page changes.
+  To try it, run: anneal up -f examples/web.yaml
 
 parameters:
   root:
     type: string
-    description: everything is made below this directory
+    description: Directory under which all files are created.
     default: /tmp/anneal-demo
     constraints:
       - allowed_pattern: "/.+"
   port:
     type: number
-    description: of the loopback interface
+    description: Port to listen on, on the loopback interface.
     default: 8088
     constraints:
       - range: { min: 1024, max: 65535 }
@@ -73,7 +73,7 @@ resources:
         - --config
         - { get_attr: [config, path] }
       environment:
-        # A change of the program or its configuration restarts the server; a change of a page does not.
+        # Changing the script or its configuration restarts the server. Changing a page does not.
         PROGRAM_DIGEST: { get_attr: [program, digest] }
         CONFIG_DIGEST: { get_attr: [config, digest] }
       health:
@@ -104,8 +104,8 @@ resources:
 
 outputs:
   url:
-    description: where the site is
+    description: URL of the site.
     value: { str_replace: { template: "http://127.0.0.1:PORT/", params: { PORT: { get_param: port } } } }
   served_by:
-    description: the web server's process
+    description: Process ID of the web server.
     value: { get_attr: [server, pid] }

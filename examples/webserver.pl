@@ -1,10 +1,10 @@
 #!/usr/bin/env perl
-# A small real web server for examples/web.yaml: it serves the files of a directory, and needs a configuration file with a
-# secret in it. It is an ordinary program, and nothing in it knows of Anneal. Perl is there on every Debian.
+# A small web server for examples/web.yaml. Serves the files in a directory and requires a configuration file that contains
+# a secret. The server is independent of Anneal, and is written in Perl because every Debian system has Perl installed.
 #
 #     perl webserver.pl --port 8080 --root site --config server.conf
 #
-# The configuration is lines of `key = value`; `token` is required, `title` is not. Without the token nobody sees /status:
+# The configuration consists of `key = value` lines. `token` is required and `title` is optional. /status requires the token:
 #
 #     curl http://127.0.0.1:8080/health
 #     curl -H 'Authorization: Bearer TOKEN' http://127.0.0.1:8080/status
@@ -13,8 +13,8 @@ use warnings;
 use Getopt::Long;
 use IO::Socket::INET;
 
-# A client that says nothing for so many seconds holds up the others.
-my $patience = 5;
+# Per-request timeout. Requests are served one at a time, so an idle client blocks the others for this long.
+my $timeout_seconds = 5;
 
 my ($port, $root, $config);
 GetOptions('port=i' => \$port, 'root=s' => \$root, 'config=s' => \$config)
@@ -30,7 +30,7 @@ while (my $line = <$lines>) {
     $settings{$key} = $value;
 }
 close $lines;
-die "webserver: $config: no token in it\n" unless length($settings{token} // '');
+die "webserver: $config: token is missing\n" unless length($settings{token} // '');
 
 my $listener = IO::Socket::INET->new(LocalAddr => '127.0.0.1', LocalPort => $port, Listen => 64, ReuseAddr => 1)
     or die "webserver: 127.0.0.1:$port: $@\n";
@@ -43,15 +43,15 @@ while (1) {
     my $client = $listener->accept or next;
     eval {
         local $SIG{ALRM} = sub { die "too slow\n" };
-        alarm $patience;
-        answer($client);
+        alarm $timeout_seconds;
+        handle_request($client);
         alarm 0;
     };
     alarm 0;
     close $client;
 }
 
-sub answer {
+sub handle_request {
     my ($client) = @_;
     my ($path) = (<$client> // '') =~ m{^GET\s+(/[^\s?]*)} or return reply($client, 400, 'text/plain', "GET only\n");
     my $authorization = '';
@@ -59,7 +59,7 @@ sub answer {
         last if $header =~ /^\r?\n$/;
         $authorization = $1 if $header =~ /^authorization:\s*(.*?)\s*$/i;
     }
-    # Healthy means: there is a first page to serve.
+    # The server is healthy if the index page exists.
     if ($path eq '/health') {
         return reply($client, 200, 'application/json', qq({"status":"ok"}\n)) if -f "$root/index.html";
         return reply($client, 503, 'application/json', qq({"status":"no index.html"}\n));
@@ -74,20 +74,20 @@ sub answer {
     }
     my $file = "$root$path";
     $file .= '/index.html' if -d $file;
-    # No path leads out of the directory.
-    my $leaves = $path =~ m{(^|/)\.\.?(/|$)};
+    # Reject paths that could escape the root directory.
+    my $escapes_root = $path =~ m{(^|/)\.\.?(/|$)};
     my $page;
-    return reply($client, 404, 'text/plain', "not found\n") if $leaves || !-f $file || !open $page, '<:raw', $file;
+    return reply($client, 404, 'text/plain', "not found\n") if $escapes_root || !-f $file || !open $page, '<:raw', $file;
     local $/;
-    my ($ending) = $file =~ /\.(\w+)$/;
+    my ($extension) = $file =~ /\.(\w+)$/;
     my %kinds = (html => 'text/html; charset=utf-8', css => 'text/css', svg => 'image/svg+xml', txt => 'text/plain');
     $served++;
-    return reply($client, 200, $kinds{ $ending // '' } // 'application/octet-stream', <$page>);
+    return reply($client, 200, $kinds{ $extension // '' } // 'application/octet-stream', <$page>);
 }
 
 sub reply {
     my ($client, $status, $kind, $body) = @_;
-    my %words = (200 => 'OK', 400 => 'Bad Request', 401 => 'Unauthorized', 404 => 'Not Found', 503 => 'Service Unavailable');
-    print $client "HTTP/1.1 $status $words{$status}\r\nContent-Type: $kind\r\nContent-Length: ", length($body),
+    my %reasons = (200 => 'OK', 400 => 'Bad Request', 401 => 'Unauthorized', 404 => 'Not Found', 503 => 'Service Unavailable');
+    print $client "HTTP/1.1 $status $reasons{$status}\r\nContent-Type: $kind\r\nContent-Length: ", length($body),
         "\r\nConnection: close\r\n\r\n", $body;
 }

@@ -1,7 +1,8 @@
-"""Many small flows, beside TaskFlow in the same run: `bench.py [--flows N] [--beside M]`. `ANNEAL_BINARY` names a release build.
+"""Benchmark many small flows against TaskFlow: `bench.py [--flows N] [--beside M]`.
 
-Each flow has two steps, the second of which takes what the first gives. Both keep on disk what they have done, so that a program
-that was killed can go on: TaskFlow with its own engine and SQLite, Anneal with a member of its own.
+Set `ANNEAL_BINARY` to a release build. Each flow has two steps, and the second uses the result of the first. Both
+systems persist their progress so that a killed program can resume: TaskFlow with its own engine and SQLite, Anneal with
+an embedded member.
 """
 
 from __future__ import annotations
@@ -17,34 +18,34 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-_PLACE = Path(tempfile.mkdtemp(prefix="anneal-bench-"))
-os.environ["ANNEAL_FLOWS_DIR"] = str(_PLACE)
+_TEMP_DIR = Path(tempfile.mkdtemp(prefix="anneal-bench-"))
+os.environ["ANNEAL_FLOWS_DIR"] = str(_TEMP_DIR)
 
-import anneal  # noqa: E402 - it is told where to keep things
+import anneal  # noqa: E402 - imported after ANNEAL_FLOWS_DIR is set
 from anneal._wire import api  # noqa: E402
 
 
 @anneal.step
 def one(number: int) -> int:
-    """Give a number."""
+    """Return the number."""
     return number
 
 
 @anneal.step
 def two(number: int) -> int:
-    """Give the next."""
+    """Return the next number."""
     return number + 1
 
 
 def start(number: int) -> None:
-    """Start a flow, and don't wait for it."""
+    """Start a flow without waiting for it."""
     with anneal.flow(f"flow-{number}"):
         two(one(number))
 
 
-def cpu_of_member() -> float:
-    """CPU seconds of the member that this program has started."""
-    found = subprocess.run(["pgrep", "-f", str(_PLACE)], capture_output=True, text=True, check=True)  # noqa: S603, S607
+def member_cpu_seconds() -> float:
+    """Return the CPU seconds used by the embedded member."""
+    found = subprocess.run(["pgrep", "-f", str(_TEMP_DIR)], capture_output=True, text=True, check=True)  # noqa: S603, S607
     ticks = 0
     for process in found.stdout.split():
         fields = Path(f"/proc/{process}/stat").read_text().rsplit(")", 1)[1].split()
@@ -52,27 +53,27 @@ def cpu_of_member() -> float:
     return ticks / os.sysconf("SC_CLK_TCK")
 
 
-def of_anneal(flows: int) -> tuple[float, float, float]:
-    """Give flows started a second, flows done a second, and CPU milliseconds for each."""
+def bench_anneal(flows: int) -> tuple[float, float, float]:
+    """Return flows started per second, flows completed per second, and CPU milliseconds per flow."""
     with anneal.flow("first") as first:
         two(one(0))
     first.wait()
     cluster = anneal.connect()
-    cpu = cpu_of_member() + time.process_time()
-    began = time.monotonic()
+    cpu = member_cpu_seconds() + time.process_time()
+    start_time = time.monotonic()
     with ThreadPoolExecutor(16) as pool:
         list(pool.map(start, range(flows)))
     started = time.monotonic()
     newest = api.ListStacksRequest(page_size=1000, newest_first=True)
     while any(stack.status != "converged" for stack in cluster.ask("/anneal.v1.Stacks/List", newest).stacks):
         time.sleep(0.05)
-    cpu = cpu_of_member() + time.process_time() - cpu
-    return flows / (started - began), flows / (time.monotonic() - began), 1000 * cpu / flows
+    cpu = member_cpu_seconds() + time.process_time() - cpu
+    return flows / (started - start_time), flows / (time.monotonic() - start_time), 1000 * cpu / flows
 
 
-def of_taskflow(flows: int) -> tuple[float, float]:
-    """Give flows done a second, and CPU milliseconds for each."""
-    from taskflow import engines, task  # noqa: PLC0415 - only if it is there
+def bench_taskflow(flows: int) -> tuple[float, float]:
+    """Return flows completed per second and CPU milliseconds per flow."""
+    from taskflow import engines, task  # noqa: PLC0415 - optional dependency
     from taskflow.patterns import linear_flow  # noqa: PLC0415
     from taskflow.persistence import backends  # noqa: PLC0415
 
@@ -86,33 +87,33 @@ def of_taskflow(flows: int) -> tuple[float, float]:
         def execute(self, number: int) -> int:
             return number + 1
 
-    backend = backends.fetch({"connection": f"sqlite:///{_PLACE}/taskflow.sqlite"})
+    backend = backends.fetch({"connection": f"sqlite:///{_TEMP_DIR}/taskflow.sqlite"})
     with contextlib.closing(backend.get_connection()) as connection:
         connection.upgrade()
-    cpu, began = time.process_time(), time.monotonic()
+    cpu, start_time = time.process_time(), time.monotonic()
     for number in range(flows):
         flow = linear_flow.Flow(f"flow-{number}").add(First(), Second())
         engines.run(flow, store={"start": number}, backend=backend)
-    return flows / (time.monotonic() - began), 1000 * (time.process_time() - cpu) / flows
+    return flows / (time.monotonic() - start_time), 1000 * (time.process_time() - cpu) / flows
 
 
 def main() -> None:
-    """Measure, and print a table."""
+    """Run the benchmarks and print a table."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--flows", type=int, default=10_000)
-    parser.add_argument("--beside", type=int, default=500, help="flows of TaskFlow; 0: none")
-    given = parser.parse_args()
+    parser.add_argument("--beside", type=int, default=500, help="number of TaskFlow flows; 0 skips TaskFlow")
+    args = parser.parse_args()
     try:
-        started, done, cpu = of_anneal(given.flows)
-        print("| | flows | started a second | done a second | CPU ms for each |\n|---|---|---|---|---|")
-        print(f"| Anneal | {given.flows:,} | {started:.0f} | {done:.0f} | {cpu:.1f} |")
-        if given.beside:
-            other, other_cpu = of_taskflow(given.beside)
-            print(f"| TaskFlow with SQLite | {given.beside:,} | | {other:.0f} | {other_cpu:.1f} |")
-            print(f"\n{done / other:.1f} times as many a second, with {cpu / other_cpu:.2f} of the CPU time for each")
+        started, done, cpu = bench_anneal(args.flows)
+        print("| | flows | started/s | completed/s | CPU ms per flow |\n|---|---|---|---|---|")
+        print(f"| Anneal | {args.flows:,} | {started:.0f} | {done:.0f} | {cpu:.1f} |")
+        if args.beside:
+            taskflow_rate, taskflow_cpu = bench_taskflow(args.beside)
+            print(f"| TaskFlow with SQLite | {args.beside:,} | | {taskflow_rate:.0f} | {taskflow_cpu:.1f} |")
+            print(f"\n{done / taskflow_rate:.1f} times the throughput, with {cpu / taskflow_cpu:.2f} times the CPU time per flow")
     finally:
         sys.stdout.flush()
-        shutil.rmtree(_PLACE, ignore_errors=True)
+        shutil.rmtree(_TEMP_DIR, ignore_errors=True)
 
 
 if __name__ == "__main__":

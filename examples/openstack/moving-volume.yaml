@@ -1,7 +1,7 @@
 heat_template_version: 2021-04-16
 description: >
-  A volume that moves from server to server: change `at` and bring the stack up again. It leaves the one before it goes to the
-  other; neither server is touched.
+  A volume that moves between two servers: change `at` and run `anneal up` again. The volume is detached from one server before
+  it is attached to the other. Neither server is modified.
 
 parameters:
   at: { type: string, default: blue, constraints: [{ allowed_values: [blue, green] }] }

@@ -1,5 +1,5 @@
 heat_template_version: 2021-04-16
-description: Three networks behind one router, each with a server, and rules that let only the tier before it in.
+description: Three networks behind one router, each with a server, and security groups that admit traffic only from the previous tier.
 
 parameters:
   image: { type: string, default: tiny }

@@ -1,6 +1,6 @@
-"""A nightly maintenance run over many machines: out of service, updated, checked, back in service, a few at a time.
+"""Nightly maintenance of many machines, a few at a time: take out of service, update, check, return to service.
 
-If it is killed half-way, run it again: machines that are done are left alone. Each night is a flow of its own.
+If the script is killed, run it again: finished machines are skipped. Each night is a separate flow.
 
     python nightly.py 2026-12-24 web1 web2 web3
 """
@@ -19,8 +19,8 @@ def set_service(machine: str, state: str) -> None:
     (FLEET / machine).write_text(state)
 
 
-@anneal.step(at_a_time=2, timeout=600, retry=(RuntimeError,))
-def maintain(ctx: anneal.Context, night: str, machine: str):  # noqa: ANN201 - a generator that tells how it goes on
+@anneal.step(concurrency=2, timeout=600, retry=(RuntimeError,))
+def maintain(ctx: anneal.Context, night: str, machine: str):  # noqa: ANN201 - a generator that yields progress messages
     set_service(machine, "out of service")
     try:
         yield f"updating for {night}"
@@ -41,10 +41,10 @@ def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("night")
     parser.add_argument("machines", nargs="+")
-    given = parser.parse_args()
-    with anneal.flow(f"nightly-{given.night}", on_failure="go_on") as flow:
-        finished = {machine: maintain(given.night, machine)["finished"] for machine in given.machines}
-        summary = report(given.night, finished)
+    args = parser.parse_args()
+    with anneal.flow(f"nightly-{args.night}", on_failure="continue") as flow:
+        finished = {machine: maintain(args.night, machine)["finished"] for machine in args.machines}
+        summary = report(args.night, finished)
     print(flow.wait()[summary])
 
 

@@ -1,7 +1,7 @@
-"""An order over three services: stock, payment, delivery. If one of them refuses, what the others have done is taken back.
+"""Place an order across three services: stock, payment and delivery. If one fails, the others are rolled back.
 
 python order.py 4711 --items 2
-python order.py 4712 --items 2 --card stolen      # the goods go back on the shelf
+python order.py 4712 --items 2 --card stolen      # the reservation is released
 """
 
 import argparse
@@ -12,38 +12,38 @@ import anneal
 
 
 class Service:
-    """Stands for a service with idempotency keys: the same key twice is one entry."""
+    """A fake service with idempotency keys: repeating a key does not create a second entry."""
 
     def __init__(self, name: str) -> None:
-        self.book = Path("services") / name
+        self.directory = Path("services") / name
 
-    def book_in(self, key: str, what: dict[str, object]) -> dict[str, str]:
-        self.book.mkdir(parents=True, exist_ok=True)
-        (self.book / key).write_text(json.dumps(what))
+    def create(self, key: str, record: dict[str, object]) -> dict[str, str]:
+        self.directory.mkdir(parents=True, exist_ok=True)
+        (self.directory / key).write_text(json.dumps(record))
         return {"id": key}
 
-    def strike(self, entry: dict[str, str]) -> None:
-        (self.book / entry["id"]).unlink(missing_ok=True)
+    def delete(self, entry: dict[str, str]) -> None:
+        (self.directory / entry["id"]).unlink(missing_ok=True)
 
 
 stock, payments, deliveries = Service("stock"), Service("payments"), Service("deliveries")
 
 
-@anneal.step(undo=lambda reserved: stock.strike(reserved))
+@anneal.step(undo=lambda reserved: stock.delete(reserved))
 def reserve(ctx: anneal.Context, items: int) -> dict[str, str]:
-    return stock.book_in(ctx.key, {"items": items})
+    return stock.create(ctx.key, {"items": items})
 
 
-@anneal.step(undo=lambda payment: payments.strike(payment), secret=("card",))
+@anneal.step(undo=lambda payment: payments.delete(payment), secret=("card",))
 def pay(ctx: anneal.Context, card: str, items: int) -> dict[str, str]:
     if card == "stolen":
-        raise anneal.Fail("the bank refuses this card")
-    return payments.book_in(ctx.key, {"amount": 10 * items})
+        raise anneal.Fail("the bank declined the card")
+    return payments.create(ctx.key, {"amount": 10 * items})
 
 
-@anneal.step(undo=lambda parcel: deliveries.strike(parcel))
+@anneal.step(undo=lambda parcel: deliveries.delete(parcel))
 def deliver(ctx: anneal.Context, reserved: dict[str, str], payment: dict[str, str]) -> dict[str, str]:
-    return deliveries.book_in(ctx.key, {"goods": reserved["id"], "payment": payment["id"]})
+    return deliveries.create(ctx.key, {"goods": reserved["id"], "payment": payment["id"]})
 
 
 def main() -> None:
@@ -51,15 +51,15 @@ def main() -> None:
     parser.add_argument("order")
     parser.add_argument("--items", type=int, default=1)
     parser.add_argument("--card", default="good")
-    given = parser.parse_args()
-    with anneal.flow(f"order-{given.order}", on_failure="undo") as flow:
-        reserved = reserve(given.items)
-        payment = pay(given.card, given.items)
+    args = parser.parse_args()
+    with anneal.flow(f"order-{args.order}", on_failure="undo") as flow:
+        reserved = reserve(args.items)
+        payment = pay(args.card, args.items)
         deliver(reserved, payment)
     try:
         print(flow.wait())
     except anneal.StepFailed as error:
-        raise SystemExit(f"nothing was ordered: {error}") from None
+        raise SystemExit(f"the order failed: {error}") from None
 
 
 if __name__ == "__main__":

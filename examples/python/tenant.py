@@ -1,4 +1,4 @@
-"""Provision a tenant: a directory, a database, a user in it and a first backup. Run it again with another plan, and it changes.
+"""Provision a tenant: a directory, a database, a database user and a quota. Run again with another plan to update it.
 
 python tenant.py acme --plan small
 python tenant.py acme --plan large
@@ -21,18 +21,18 @@ def remove(path: str) -> None:
     shutil.rmtree(path, ignore_errors=True)
 
 
-@anneal.step(undo=lambda place: remove(place["path"]))
+@anneal.step(undo=lambda directory: remove(directory["path"]))
 def make_place(tenant: str) -> dict[str, str]:
     path = ROOT / tenant
     path.mkdir(parents=True, exist_ok=True)
     return {"path": str(path)}
 
 
-def has_table(database: dict[str, str]) -> bool:
+def database_exists(database: dict[str, str]) -> bool:
     return Path(database["file"]).exists()
 
 
-@anneal.step(read=has_table, undo=lambda database: Path(database["file"]).unlink(missing_ok=True))
+@anneal.step(read=database_exists, undo=lambda database: Path(database["file"]).unlink(missing_ok=True))
 def make_database(path: str) -> dict[str, str]:
     file = Path(path) / "data.sqlite"
     with sqlite3.connect(file) as connection:
@@ -68,17 +68,17 @@ def main() -> None:
     parser.add_argument("tenant")
     parser.add_argument("--plan", choices=GIB, default="small")
     parser.add_argument("--gone", action="store_true")
-    given = parser.parse_args()
-    flow = anneal.flow(f"tenant-{given.tenant}", start=False)
-    if given.gone:
+    args = parser.parse_args()
+    flow = anneal.flow(f"tenant-{args.tenant}", start=False)
+    if args.gone:
         flow.undo()
         return
     with flow:
-        place = make_place(given.tenant)
-        database = make_database(place["path"])
+        directory = make_place(args.tenant)
+        database = make_database(directory["path"])
         make_user(database["file"], "admin")
-        limit.named("quota")(place["path"], GIB[given.plan])
-    print(flow.preview() or "nothing to do")
+        limit.named("quota")(directory["path"], GIB[args.plan])
+    print(flow.preview() or "No changes.")
     print(flow.start().wait())
 
 

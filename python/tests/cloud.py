@@ -1,4 +1,4 @@
-"""A world outside, as a directory: each thing is a file named by its key, and a journal tells what was done in which order."""
+"""A fake cloud in a directory. Each object is a file named after its key, and a journal records the order of operations."""
 
 import os
 import time
@@ -9,29 +9,29 @@ import anneal
 WORLD = Path(os.environ["WORLD"])
 
 
-def note(what: str) -> None:
+def record(entry: str) -> None:
     with (WORLD / "journal").open("a") as journal:
-        journal.write(f"{what}\n")
+        journal.write(f"{entry}\n")
 
 
 def remove(thing: dict[str, str]) -> None:
     (WORLD / thing["id"]).unlink(missing_ok=True)
-    note(f"removed {thing['kind']}")
+    record(f"removed {thing['kind']}")
 
 
 def make(key: str, kind: str) -> dict[str, str]:
-    """Make it once, however often that is asked for by the same key."""
+    """Create an object, at most once per idempotency key."""
     path = WORLD / key
     if not path.exists():
         path.write_text(kind)
-        note(f"made {kind}")
+        record(f"made {kind}")
     return {"id": key, "kind": kind}
 
 
 @anneal.step(undo=remove)
 def make_box(ctx: anneal.Context, size: int) -> dict[str, str]:
     box = make(ctx.key, f"box {size}")
-    note(f"began box {size}")
+    record(f"began box {size}")
     time.sleep(float(os.environ.get("SECONDS", "0")))
     return box
 
@@ -52,40 +52,40 @@ def make_lid(ctx: anneal.Context, box: dict[str, str]) -> dict[str, str]:
     return make(ctx.key, "lid")
 
 
-@anneal.step(undo=lambda name, size: note(f"unbooked {name} {size}"))
+@anneal.step(undo=lambda name, size: record(f"unbooked {name} {size}"))
 def book(name: str, size: int) -> str:
-    note(f"booked {name} {size}")
+    record(f"booked {name} {size}")
     return name
 
 
-@anneal.step(undo=lambda hall, guest: note(f"{guest} left {hall}"))
+@anneal.step(undo=lambda hall, guest: record(f"{guest} left {hall}"))
 def seat(hall: str, guest: str, row: int = 1) -> dict[str, str]:
-    note(f"{guest} sits in row {row}")
+    record(f"{guest} sits in row {row}")
     return {"hall": hall, "guest": guest}
 
 
-@anneal.step(undo=lambda seated: note(f"cleared for {seated['guest']}"))
+@anneal.step(undo=lambda seated: record(f"cleared for {seated['guest']}"))
 def serve(seated: dict[str, str]) -> None:
-    note(f"served {seated['guest']}")
+    record(f"served {seated['guest']}")
 
 
 def close(shelf: dict[str, str], room: str, *, force: bool = False) -> None:
-    note(f"closed {shelf['name']} in {room}, force={force}")
+    record(f"closed {shelf['name']} in {room}, force={force}")
 
 
-@anneal.step(update=lambda size: note(f"resized to {size}"), undo=close)
+@anneal.step(update=lambda size: record(f"resized to {size}"), undo=close)
 def make_shelf(name: str, size: int, room: str = "cellar") -> dict[str, object]:
     return {"name": name, "size": size, "room": room}
 
 
 @anneal.step
 def announce(name: str) -> None:
-    note(f"announced {name}")
+    record(f"announced {name}")
 
 
 def relabel(box: dict[str, str], label: dict[str, str]) -> dict[str, str]:
     assert (WORLD / box["id"]).exists(), "a label needs its box"
-    note("changed label")
+    record("changed label")
     return label
 
 
@@ -96,12 +96,12 @@ def make_label(ctx: anneal.Context, box: dict[str, str]) -> dict[str, str]:
 
 
 @anneal.step
-def refuse(box: dict[str, str]) -> None:
+def fail_on_box(box: dict[str, str]) -> None:
     raise ZeroDivisionError(f"no room for {box['kind']}")
 
 
 @anneal.step
-def same(value: object) -> object:
+def echo(value: object) -> object:
     return {"was": value}
 
 
@@ -113,11 +113,11 @@ def mark(ctx: anneal.Context, name: str) -> None:
     (WORLD / ctx.key).write_text(name)
 
 
-def refuse_to_go(number: int) -> None:
+def fail_undo(number: int) -> None:
     raise ValueError(f"it is in use: {number}")
 
 
-@anneal.step(undo=refuse_to_go)
+@anneal.step(undo=fail_undo)
 def keep(number: int) -> int:
     return number
 
@@ -133,8 +133,15 @@ def deadline(ctx: anneal.Context) -> float:
 
 
 @anneal.step
-def leave_a_set(ctx: anneal.Context) -> None:
-    ctx.made({1, 2})
+def record_non_json_partial(ctx: anneal.Context) -> None:
+    ctx.record_partial({1, 2})
+    raise ValueError("half-way")
+
+
+@anneal.step(undo=remove)
+def fail_after_partial(ctx: anneal.Context, method: str) -> None:
+    box = getattr(ctx, method)(make(ctx.key, method))
+    assert ctx.partial_result is ctx.half_made is box
     raise ValueError("half-way")
 
 
@@ -149,24 +156,24 @@ def find_by_result(ctx: anneal.Context) -> dict[str, str]:
 
 @anneal.step(read=lambda: None)
 def find_nothing() -> None:
-    note("tried")
+    record("tried")
     raise ValueError("no such thing")
 
 
 @anneal.step(read=lambda: True)
 def find_anyway() -> None:
-    raise anneal.Fail("it is somebody else's")
+    raise anneal.Fail("owned by another user")
 
 
 def leave(club: str, member: str, *, force: bool = False) -> None:
     if (WORLD / "locked").exists():
         raise anneal.Fail("it is locked")
-    note(f"{member} left {club}, force={force}")
+    record(f"{member} left {club}, force={force}")
 
 
 @anneal.step(undo=leave)
 def join(club: str, member: str) -> str:
-    note(f"{member} joined {club}")
+    record(f"{member} joined {club}")
     return member
 
 

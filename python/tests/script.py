@@ -1,4 +1,4 @@
-"""A program that somebody runs, kills, and runs again: `script.py SIZE…`."""
+"""A script that the tests run, kill and run again: `script.py SIZE…`."""
 
 import sys
 

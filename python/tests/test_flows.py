@@ -1,4 +1,4 @@
-"""Flows on a real member, which each test program starts by itself as its users do. `ANNEAL_BINARY` names the program."""
+"""Tests of flows against a real embedded member, started as in a user's script. `ANNEAL_BINARY` is the executable."""
 
 import contextlib
 import json
@@ -16,15 +16,15 @@ import unittest
 from collections import Counter
 from pathlib import Path
 
-_PLACE = Path(tempfile.mkdtemp(prefix="anneal-test-"))
-os.environ.update(WORLD=str(_PLACE / "world"), ANNEAL_FLOWS_DIR=str(_PLACE / "flows"), HOME=str(_PLACE))
-(_PLACE / "world").mkdir()
+_TEMP_DIR = Path(tempfile.mkdtemp(prefix="anneal-test-"))
+os.environ.update(WORLD=str(_TEMP_DIR / "world"), ANNEAL_FLOWS_DIR=str(_TEMP_DIR / "flows"), HOME=str(_TEMP_DIR))
+(_TEMP_DIR / "world").mkdir()
 
 import cloud
 
 import anneal
 
-PATIENCE = 90
+TIMEOUT_SECONDS = 90
 
 
 def journal() -> list[str]:
@@ -32,24 +32,24 @@ def journal() -> list[str]:
     return path.read_text().splitlines() if path.exists() else []
 
 
-def things() -> list[str]:
+def objects() -> list[str]:
     return sorted(path.read_text() for path in cloud.WORLD.iterdir() if path.name != "journal")
 
 
-def until(what: str) -> None:
-    """Wait until something stands in the journal."""
-    deadline = time.monotonic() + PATIENCE
-    while what not in journal():
-        assert time.monotonic() < deadline, f"{what!r} is not in {journal()}"
+def wait_for_entry(entry: str) -> None:
+    """Wait until the journal contains an entry."""
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    while entry not in journal():
+        assert time.monotonic() < deadline, f"{entry!r} is not in {journal()}"
         time.sleep(0.02)
 
 
-def script(*arguments: str, seconds: int = 0) -> subprocess.Popen[str]:
+def start_script(*arguments: str, seconds: int = 0) -> subprocess.Popen[str]:
     command = [sys.executable, str(Path(__file__).with_name("script.py")), *arguments]
     return subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env={**os.environ, "SECONDS": str(seconds)})
 
 
-WRITTEN = """
+SCRIPT_PRELUDE = """
 import sys, time, pathlib, anneal
 here = pathlib.Path(sys.argv[0]).parent
 @anneal.step(undo=lambda path: (here / path).unlink(missing_ok=True))
@@ -62,73 +62,73 @@ def slow(seconds):
 """
 
 
-def program(name: str, body: str) -> Path:
-    """Write a program of its own."""
-    directory = _PLACE / name
+def write_script(name: str, body: str) -> Path:
+    """Write a standalone script and return its path."""
+    directory = _TEMP_DIR / name
     directory.mkdir(exist_ok=True)
     path = directory / f"{name}.py"
-    path.write_text(WRITTEN + textwrap.dedent(body))
+    path.write_text(SCRIPT_PRELUDE + textwrap.dedent(body))
     return path
 
 
 def run(path: Path, *arguments: str, **environment: str) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, str(path), *arguments]
-    return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, env={**os.environ, **environment})
+    return subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, env={**os.environ, **environment})
 
 
-def lambda_free(size: int) -> int:
+def identity(size: int) -> int:
     return size
 
 
-class Programs(unittest.TestCase):
-    def test_a_file_whose_text_is_another_is_there_afterwards(self) -> None:
-        path = program("conf", 'with anneal.flow("conf") as f: write("app.conf", sys.argv[1])')
+class Scripts(unittest.TestCase):
+    def test_file_exists_after_its_content_changes(self) -> None:
+        path = write_script("conf", 'with anneal.flow("conf") as f: write("app.conf", sys.argv[1])')
         for text in ("debug=0", "debug=1", "debug=1"):
-            ended = run(path, text)
-            assert ended.returncode == 0, ended.stderr
+            outcome = run(path, text)
+            assert outcome.returncode == 0, outcome.stderr
             assert (path.parent / "app.conf").read_text() == text
 
-    def test_what_nobody_waits_for_is_done_and_what_fails_is_said(self) -> None:
-        path = program("now", 'with anneal.flow("now") as f: write(sys.argv[1], slow(0.2)["text"])')
+    def test_unawaited_flow_finishes_and_reports_failure(self) -> None:
+        path = write_script("now", 'with anneal.flow("now") as f: write(sys.argv[1], slow(0.2)["text"])')
         assert run(path, "made").returncode == 0
         assert (path.parent / "made").read_text() == "slept 0.2"
-        ended = run(path, "no/such/place")
-        assert ended.returncode != 0
-        assert "FileNotFoundError" in ended.stderr
+        outcome = run(path, "no/such/place")
+        assert outcome.returncode != 0
+        assert "FileNotFoundError" in outcome.stderr
 
-    def test_a_terminal_shows_what_steps_say_while_they_run(self) -> None:
+    def test_terminal_shows_progress_of_running_steps(self) -> None:
         body = """
             @anneal.step
             def count(ctx, name):
                 for number in (1, 2):
                     yield f"{number} of 2"
-            with anneal.flow("told") as f: count("a")
+            with anneal.flow("report") as f: count("a")
             f.wait()
             """
-        path = program("told", body)
-        terminal, other_end = pty.openpty()
-        with subprocess.Popen([sys.executable, str(path)], stderr=other_end) as running:
-            os.close(other_end)
-            shown = b""
-            # Reading ends with an error once nobody has the other end.
+        path = write_script("report", body)
+        terminal, child_end = pty.openpty()
+        with subprocess.Popen([sys.executable, str(path)], stderr=child_end) as running:
+            os.close(child_end)
+            output = b""
+            # The read fails once the child has closed its end of the terminal.
             with contextlib.suppress(OSError):
                 while part := os.read(terminal, 4096):
-                    shown += part
+                    output += part
         os.close(terminal)
-        assert running.returncode == 0, shown
-        assert shown.decode().splitlines() == ["count(a)  1 of 2", "count(a)  2 of 2", "count(a)  done"]
+        assert running.returncode == 0, output
+        assert output.decode().splitlines() == ["count(a)  1 of 2", "count(a)  2 of 2", "count(a)  done"]
 
-    def test_two_runs_share_a_member_and_the_last_one_ends_it(self) -> None:
-        path = program("two", "with anneal.flow(sys.argv[1]) as f: slow(float(sys.argv[2]))\nf.wait()")
+    def test_concurrent_runs_share_member_and_last_stops_it(self) -> None:
+        path = write_script("two", "with anneal.flow(sys.argv[1]) as f: slow(float(sys.argv[2]))\nf.wait()")
         long = subprocess.Popen([sys.executable, str(path), "long", "3"])
         assert run(path, "short", "0").returncode == 0
-        assert long.wait(PATIENCE) == 0
-        deadline = time.monotonic() + PATIENCE
+        assert long.wait(TIMEOUT_SECONDS) == 0
+        deadline = time.monotonic() + TIMEOUT_SECONDS
         while subprocess.run(["pgrep", "-f", "flows/two-"], stdout=subprocess.DEVNULL).returncode == 0:
-            assert time.monotonic() < deadline, "a member is left"
+            assert time.monotonic() < deadline, "the member is still running"
             time.sleep(0.1)
 
-    def test_what_was_not_begun_is_not_begun_after_a_change(self) -> None:
+    def test_obsolete_pending_step_is_not_started(self) -> None:
         body = """
             @anneal.step
             def gated():
@@ -139,7 +139,7 @@ class Programs(unittest.TestCase):
             with anneal.flow("release") as f: write(sys.argv[1], gated())
             f.wait()
             """
-        path = program("release", body)
+        path = write_script("release", body)
         first = subprocess.Popen([sys.executable, str(path), "prod"])
         while not path.with_name("begun").exists():
             assert first.poll() is None, "the program exited before its first step"
@@ -147,25 +147,25 @@ class Programs(unittest.TestCase):
         first.kill()
         first.wait()
         path.with_name("go").touch()
-        ended = run(path, "staging")
-        assert ended.returncode == 0, ended.stderr
+        outcome = run(path, "staging")
+        assert outcome.returncode == 0, outcome.stderr
         assert not (path.parent / "prod").exists()
         assert (path.parent / "staging").exists()
 
-    def test_flows_are_where_the_program_has_connected_also_if_a_member_is_down(self) -> None:
+    def test_flow_uses_connected_cluster_when_one_member_is_down(self) -> None:
         body = """
             anneal.connect(sys.argv[1])
             with anneal.flow("connected") as f: slow(0)
             f.wait()
             """
-        # Ours, and nobody listens there.
+        # Reserve a port without listening on it, to simulate a member that is down.
         with socket.socket() as down:
             down.bind(("127.0.0.1", 0))
-            ended = run(program("connected", body), f"127.0.0.1:{down.getsockname()[1]},{anneal.connect().endpoints[0]}")
-        assert ended.returncode == 0, ended.stderr
+            outcome = run(write_script("connected", body), f"127.0.0.1:{down.getsockname()[1]},{anneal.connect().endpoints[0]}")
+        assert outcome.returncode == 0, outcome.stderr
         assert anneal.flow("connected").results() == {"slow(0)": {"text": "slept 0"}}
 
-    def test_flows_on_a_named_cluster_share_one_worker(self) -> None:
+    def test_flows_on_configured_cluster_share_one_worker(self) -> None:
         body = """
             import threading
             for number in range(3):
@@ -173,10 +173,10 @@ class Programs(unittest.TestCase):
                 f.wait()
             print(sum(thread.name == "anneal-worker" for thread in threading.enumerate()))
             """
-        ended = run(program("shared", body), ANNEAL_ENDPOINTS=anneal.connect().endpoints[0])
-        assert ended.stdout == "1\n", ended
+        outcome = run(write_script("shared", body), ANNEAL_ENDPOINTS=anneal.connect().endpoints[0])
+        assert outcome.stdout == "1\n", outcome
 
-    def test_a_read_that_can_not_give_a_lost_result_leaves_nobody_without_it(self) -> None:
+    def test_lost_result_is_never_passed_to_dependents_as_none(self) -> None:
         body = """
             import os
             def dies_once(name):
@@ -188,23 +188,23 @@ class Programs(unittest.TestCase):
             def by_result(name): return dies_once(name)
             @anneal.step(read=lambda name: (here / name).exists() and ({"name": name} if sys.argv[2:] else True))
             def by_name(name): return dies_once(name)
-            with anneal.flow(sys.argv[1]) as f: write("told", globals()[sys.argv[1]](sys.argv[1])["name"])
+            with anneal.flow(sys.argv[1]) as f: write("report", globals()[sys.argv[1]](sys.argv[1])["name"])
             f.wait()
             """
-        path = program("lost", body)
+        path = write_script("lost", body)
         assert run(path, "by_result").returncode == -signal.SIGKILL
         assert run(path, "by_result").returncode == 0
-        assert path.with_name("told").read_text() == "by_result"
+        assert path.with_name("report").read_text() == "by_result"
         assert run(path, "by_name").returncode == -signal.SIGKILL
-        assert "have `read` give it in place of True" in run(path, "by_name").stderr
-        assert run(path, "by_name", "mended").returncode == 0
-        assert path.with_name("told").read_text() == "by_name"
+        assert "return the result from `read` instead of True" in run(path, "by_name").stderr
+        assert run(path, "by_name", "fixed").returncode == 0
+        assert path.with_name("report").read_text() == "by_name"
 
-    def test_a_program_that_is_not_there_is_named(self) -> None:
-        ended = run(program("without", 'with anneal.flow("without"): slow(0)'), ANNEAL_BINARY=str(_PLACE / "nowhere"))
-        assert "nowhere, which ANNEAL_BINARY names" in ended.stderr
+    def test_missing_executable_is_named_in_error(self) -> None:
+        outcome = run(write_script("without", 'with anneal.flow("without"): slow(0)'), ANNEAL_BINARY=str(_TEMP_DIR / "nowhere"))
+        assert "nowhere not found (set by ANNEAL_BINARY)" in outcome.stderr
 
-    def test_what_was_printed_is_not_lost_with_a_failure_at_the_end(self) -> None:
+    def test_stdout_is_flushed_when_flow_fails_at_exit(self) -> None:
         body = """
             import threading
             @anneal.step
@@ -214,18 +214,18 @@ class Programs(unittest.TestCase):
                 raise ValueError
             with anneal.flow("loud"): last()
             """
-        ended = run(program("loud", body), PYTHONUNBUFFERED="")
-        assert (ended.returncode, ended.stdout) == (1, "said\n"), ended
+        outcome = run(write_script("loud", body), PYTHONUNBUFFERED="")
+        assert (outcome.returncode, outcome.stdout) == (1, "said\n"), outcome
 
-    def test_a_hint_that_only_a_type_checker_knows_is_no_obstacle(self) -> None:
+    def test_unresolvable_type_hint_is_ignored(self) -> None:
         body = """
             @anneal.step
             def hinted(box: "cloud.Box", size: "int") -> "Unknown": return size
             with anneal.flow("hinted") as f: size = hinted({}, "2")
             print(repr(f.wait()[size]))
             """
-        ended = run(program("hinted", body))
-        assert ended.stdout == "2\n", ended.stderr
+        outcome = run(write_script("hinted", body))
+        assert outcome.stdout == "2\n", outcome.stderr
 
 
 class Flows(unittest.TestCase):
@@ -233,30 +233,30 @@ class Flows(unittest.TestCase):
         shutil.rmtree(cloud.WORLD)
         cloud.WORLD.mkdir()
 
-    def test_what_is_the_same_is_kept_and_what_is_gone_is_undone_in_order(self) -> None:
+    def test_unchanged_steps_are_kept_and_removed_steps_undone_in_order(self) -> None:
         with anneal.flow("changing") as flow:
             cloud.make_lid(cloud.make_box(1))
             cloud.make_box(2)
-        assert len(flow.wait(PATIENCE)) == 3
-        assert things() == ["box 1", "box 2", "lid"]
+        assert len(flow.wait(TIMEOUT_SECONDS)) == 3
+        assert objects() == ["box 1", "box 2", "lid"]
         with anneal.flow("changing", start=False) as flow:
             cloud.make_box(2)
             cloud.make_box(3)
-        assert {(it.action, it.step.split("(")[0]) for it in flow.preview()} == {
+        assert {(change.action, change.step.split("(")[0]) for change in flow.preview()} == {
             ("create", "make_box"),
             ("delete", "make_box"),
             ("delete", "make_lid"),
         }
-        flow.start().wait(PATIENCE)
-        until("removed box 1")
-        assert things() == ["box 2", "box 3"]
+        flow.start().wait(TIMEOUT_SECONDS)
+        wait_for_entry("removed box 1")
+        assert objects() == ["box 2", "box 3"]
         assert journal().index("removed lid") < journal().index("removed box 1")
         assert journal().count("made box 2") == 1
-        flow.undo(PATIENCE)
-        assert things() == []
+        flow.undo(TIMEOUT_SECONDS)
+        assert objects() == []
 
-    def test_a_call_is_kept_when_others_with_the_same_first_argument_come_and_go(self) -> None:
-        for guests, then in (
+    def test_call_keeps_identity_among_calls_with_same_first_argument(self) -> None:
+        for guests, expected in (
             ({"ann": 1}, ["ann sits in row 1", "served ann"]),
             ({"bob": 1, "ann": 1}, ["bob sits in row 1", "served bob"]),
             ({"ann": 1, "bob": 2}, ["cleared for bob", "bob left hall", "bob sits in row 2", "served bob"]),
@@ -265,40 +265,40 @@ class Flows(unittest.TestCase):
             with anneal.flow("guests") as flow:
                 for guest, row in guests.items():
                     cloud.serve(cloud.seat("hall", guest, row))
-            flow.wait(PATIENCE)
-            until(then[-1])
-            assert journal() == then, journal()
+            flow.wait(TIMEOUT_SECONDS)
+            wait_for_entry(expected[-1])
+            assert journal() == expected, journal()
             assert flow.preview() == []
             (cloud.WORLD / "journal").unlink()
 
-    def test_a_call_that_returns_before_it_was_undone_is_the_same_one(self) -> None:
+    def test_call_added_again_before_its_undo_keeps_its_name(self) -> None:
         def members(*names: str) -> anneal.Flow:
-            with anneal.flow("members", on_failure="go_on") as flow:
+            with anneal.flow("members", on_failure="continue") as flow:
                 for name in names:
                     cloud.join("club", name)
             return flow
 
-        members("ann").wait(PATIENCE)
+        members("ann").wait(TIMEOUT_SECONDS)
         (cloud.WORLD / "locked").touch()
         with self.assertRaises(anneal.AnnealError):
-            members("bob", "cy").wait(PATIENCE)
+            members("bob", "cy").wait(TIMEOUT_SECONDS)
         (cloud.WORLD / "locked").unlink()
         flow = members("bob", "cy", "ann")
-        flow.wait(PATIENCE)
-        assert [said for said in journal() if "ann" in said][-1] == "ann joined club", journal()
+        flow.wait(TIMEOUT_SECONDS)
+        assert [entry for entry in journal() if "ann" in entry][-1] == "ann joined club", journal()
         assert "join(club)" in flow.template["resources"], flow.template
 
-    def test_a_new_call_does_not_take_the_name_of_one_further_down(self) -> None:
-        for size, is_bob_there in ((1, False), (2, False), (1, True)):
+    def test_new_call_does_not_take_name_of_deeper_call(self) -> None:
+        for size, has_bob in ((1, False), (2, False), (1, True)):
             with anneal.flow("clubs") as flow:
-                if is_bob_there:
+                if has_bob:
                     cloud.join(cloud.found.named("other")(1, "club"), "bob")
-                cloud.join(cloud.found.named("first")(2 if is_bob_there else size, "club"), "ann")
-            flow.wait(PATIENCE)
-            if not is_bob_there:
+                cloud.join(cloud.found.named("first")(2 if has_bob else size, "club"), "ann")
+            flow.wait(TIMEOUT_SECONDS)
+            if not has_bob:
                 (cloud.WORLD / "journal").unlink()
         assert journal() == ["bob joined club"], journal()
-        flow.undo(PATIENCE)
+        flow.undo(TIMEOUT_SECONDS)
         assert "ann left club, force=False" in journal(), journal()
 
     def test_calls_that_differ_only_in_secrets_need_names(self) -> None:
@@ -306,86 +306,86 @@ class Flows(unittest.TestCase):
             cloud.pay("1111")
             cloud.pay("2222")
 
-    def test_an_argument_is_what_it_was_at_the_call(self) -> None:
+    def test_arguments_are_copied_at_call_time(self) -> None:
         settings, results = {"numbers": []}, []
         with anneal.flow("loop") as flow:
             for number in (1, 2):
                 settings["numbers"].append(number)
-                results.append(cloud.same(settings)["was"]["numbers"])
-        ended = flow.wait(PATIENCE)
-        assert [ended[result] for result in results] == [[1], [1, 2]]
+                results.append(cloud.echo(settings)["was"]["numbers"])
+        outcome = flow.wait(TIMEOUT_SECONDS)
+        assert [outcome[result] for result in results] == [[1], [1, 2]]
 
-    def test_a_long_row_of_steps_can_be_written(self) -> None:
+    def test_long_chain_of_steps_builds_template(self) -> None:
         last: object = None
         with anneal.flow("long", start=False) as flow:
             for _ in range(2_000):
-                last = cloud.same(last)
+                last = cloud.echo(last)
         assert len(flow.template["resources"]) == 2_000
 
-    def test_an_undo_has_the_result_after_an_update_that_gave_nothing_and_all_defaults(self) -> None:
+    def test_undo_receives_result_and_defaults_after_update_returns_none(self) -> None:
         for size in (1, 2):
             with anneal.flow("shelves") as flow:
                 cloud.make_shelf("top", size)
-            flow.wait(PATIENCE)
-        flow.undo(PATIENCE)
+            flow.wait(TIMEOUT_SECONDS)
+        flow.undo(TIMEOUT_SECONDS)
         assert journal() == ["resized to 2", "closed top in cellar, force=False"]
 
-    def test_a_step_with_a_read_fails_with_its_own_error(self) -> None:
-        for step, why in ((cloud.find_nothing, "ValueError: no such thing"), (cloud.find_anyway, "it is somebody else's")):
+    def test_step_with_read_fails_with_its_own_error(self) -> None:
+        for step, message in ((cloud.find_nothing, "ValueError: no such thing"), (cloud.find_anyway, "owned by another user")):
             with anneal.flow(step.function.__name__) as flow:
                 step()
-            with self.assertRaisesRegex(anneal.StepFailed, why):
-                flow.wait(PATIENCE)
+            with self.assertRaisesRegex(anneal.StepFailed, message):
+                flow.wait(TIMEOUT_SECONDS)
         assert journal() == ["tried"]
         with anneal.flow("find_nothing") as flow:
             cloud.find_nothing()
         with self.assertRaises(anneal.StepFailed):
-            flow.wait(PATIENCE)
+            flow.wait(TIMEOUT_SECONDS)
         assert journal() == ["tried", "tried"]
 
-    def test_a_step_whose_read_needs_its_result_is_tried_again_by_the_same_key(self) -> None:
+    def test_step_retries_with_same_key_if_read_needs_result(self) -> None:
         with anneal.flow("unread") as flow:
             cloud.find_by_result()
-        flow.wait(PATIENCE)
-        assert things() == ["thing"]
+        flow.wait(TIMEOUT_SECONDS)
+        assert objects() == ["thing"]
 
-    def test_a_step_knows_its_deadline(self) -> None:
-        began = time.time()
+    def test_context_exposes_deadline(self) -> None:
+        start_time = time.time()
         with anneal.flow("deadline") as flow:
             deadline = cloud.deadline()
-        assert began < flow.wait(PATIENCE)[deadline] <= time.time() + 600
+        assert start_time < flow.wait(TIMEOUT_SECONDS)[deadline] <= time.time() + 600
 
-    def test_a_failure_is_told_also_if_what_was_made_is_no_json(self) -> None:
+    def test_failure_is_reported_when_partial_result_is_not_json(self) -> None:
         with anneal.flow("odd") as flow:
-            cloud.leave_a_set()
-        with self.assertRaisesRegex(anneal.StepFailed, "half-way; what it gave to ctx.made can't be kept"):
-            flow.wait(PATIENCE)
+            cloud.record_non_json_partial()
+        with self.assertRaisesRegex(anneal.StepFailed, "half-way; the partial result cannot be stored"):
+            flow.wait(TIMEOUT_SECONDS)
 
-    def test_what_uses_a_step_is_undone_before_that_and_done_again_after(self) -> None:
-        for step, above, then in (
+    def test_replacement_undoes_and_reruns_dependents_in_order(self) -> None:
+        for step, dependent, expected in (
             (cloud.make_case, cloud.make_lid, ["removed lid", "removed it 1", "made it 2", "made lid"]),
             (cloud.make_tray, cloud.make_lid, ["made it 2", "removed lid", "made lid", "removed it 1"]),
             (cloud.make_case, cloud.make_label, ["removed it 1", "made it 2", "changed label"]),
-            # Nothing is there to be undone, and the new one gives the same name.
+            # The dependent has no undo, and the replacement returns the same result.
             (cloud.book, cloud.announce, ["unbooked it 1", "booked it 2"]),
         ):
             for size in (1, 2):
                 with anneal.flow("replaced") as flow:
-                    above(step("it", size))
-                flow.wait(PATIENCE)
-            for what in then:
-                until(what)
-            said = journal()[2:]
+                    dependent(step("it", size))
+                flow.wait(TIMEOUT_SECONDS)
+            for entry in expected:
+                wait_for_entry(entry)
+            entries = journal()[2:]
             if step is cloud.make_tray:
-                # The old one may go as soon as nothing is on it, whether the new lid is made by then or not.
-                assert said.index("removed lid") < said.index("removed it 1"), said
-                said.sort(key=then.index)
-            assert said == then, said
-            flow.undo(PATIENCE)
+                # The old tray may be removed once its lid is removed, before or after the new lid is created.
+                assert entries.index("removed lid") < entries.index("removed it 1"), entries
+                entries.sort(key=expected.index)
+            assert entries == expected, entries
+            flow.undo(TIMEOUT_SECONDS)
             (cloud.WORLD / "journal").unlink()
 
-    def test_a_change_that_is_interrupted_goes_on_in_its_order_or_is_taken_back(self) -> None:
-        path = program(
+    def test_interrupted_replacement_resumes_or_reverts_in_order(self) -> None:
+        path = write_script(
             "changed",
             """
             def opened(box):
@@ -413,28 +413,28 @@ class Flows(unittest.TestCase):
             opening.unlink(missing_ok=True)
             first = subprocess.Popen([sys.executable, str(path), other])
             while not opening.exists():
-                assert first.poll() is None, "it has ended"
+                assert first.poll() is None, "the script exited early"
                 time.sleep(0.02)
             first.kill()
             first.wait()
-            ended = run(path, last)
-            assert ended.returncode == 0, ended.stderr
+            outcome = run(path, last)
+            assert outcome.returncode == 0, outcome.stderr
             assert path.with_name("box").read_text() == path.with_name("lid").read_text() == last
 
-    def test_a_failure_takes_everything_back_and_raises_the_steps_own_error(self) -> None:
+    def test_failure_rolls_back_and_raises_original_error(self) -> None:
         with anneal.flow("failing", on_failure="undo") as flow:
             box = cloud.make_box(1)
             cloud.make_lid(box)
-            cloud.refuse(box)
+            cloud.fail_on_box(box)
         with self.assertRaises(anneal.StepFailed) as raised:
-            flow.wait(PATIENCE)
+            flow.wait(TIMEOUT_SECONDS)
         assert "no room for box 1" in str(raised.exception)
         assert isinstance(raised.exception.__cause__, ZeroDivisionError)
-        until("removed box 1")
-        assert things() == []
+        wait_for_entry("removed box 1")
+        assert objects() == []
 
-    def test_the_flow_of_another_program_is_neither_changed_nor_undone(self) -> None:
-        path = program(
+    def test_flow_of_another_program_cannot_be_changed_or_undone(self) -> None:
+        path = write_script(
             "first",
             """
             @anneal.step(undo=lambda: (here / "made").unlink())
@@ -449,12 +449,12 @@ class Flows(unittest.TestCase):
         assert run(path, **shared).returncode == 0
         other = path.with_name("second.py")
         other.write_text(path.read_text())
-        for refused in (run(other, **shared), run(other, "undo", **shared)):
-            assert f"is that of {path}" in refused.stderr, refused.stderr
+        for rejected in (run(other, **shared), run(other, "undo", **shared)):
+            assert f"belongs to {path}" in rejected.stderr, rejected.stderr
         assert path.with_name("made").exists()
 
-    def test_values_arrive_as_they_are(self) -> None:
-        odd = [
+    def test_values_round_trip_unchanged(self) -> None:
+        values = [
             {"get_attr": ["x", "y"]},
             {"if": 1},
             {"a": None},
@@ -468,34 +468,34 @@ class Flows(unittest.TestCase):
             None,
         ]
         with anneal.flow("values") as flow:
-            results = [(value, cloud.same(value)) for value in odd]
-            nested = cloud.same({"one": results[0][1]["was"]})
-        ended = flow.wait(PATIENCE)
+            results = [(value, cloud.echo(value)) for value in values]
+            nested = cloud.echo({"one": results[0][1]["was"]})
+        outcome = flow.wait(TIMEOUT_SECONDS)
         for value, result in results:
-            assert ended[result] == {"was": value}, value
-        assert ended[nested["was"]] == {"one": odd[0]}
-        flow.undo(PATIENCE)
+            assert outcome[result] == {"was": value}, value
+        assert outcome[nested["was"]] == {"one": values[0]}
+        flow.undo(TIMEOUT_SECONDS)
 
-    def test_a_script_that_is_killed_goes_on_when_it_is_run_again(self) -> None:
-        first = script("1", "2", seconds=60)
-        # Both: one that is killed before it has noted what it made would not be in the journal.
-        until("began box 1")
-        until("began box 2")
+    def test_killed_script_resumes_on_next_run(self) -> None:
+        first = start_script("1", "2", seconds=60)
+        # Wait for both steps: a step killed before it records its object would be missing from the journal.
+        wait_for_entry("began box 1")
+        wait_for_entry("began box 2")
         first.send_signal(signal.SIGKILL)
         first.wait()
-        again = script("1", "2")
-        said, _ = again.communicate(timeout=PATIENCE)
+        again = start_script("1", "2")
+        stdout, _ = again.communicate(timeout=TIMEOUT_SECONDS)
         assert again.returncode == 0
-        assert said.count("make_lid") == 2
-        assert things() == ["box 1", "box 2", "lid", "lid"]
+        assert stdout.count("make_lid") == 2
+        assert objects() == ["box 1", "box 2", "lid", "lid"]
         made = Counter(line for line in journal() if line.startswith("made"))
         assert made == {"made box 1": 1, "made box 2": 1, "made lid": 2}, journal()
-        assert script().wait(PATIENCE) == 0
-        until("removed box 2")
-        assert things() == []
+        assert start_script().wait(TIMEOUT_SECONDS) == 0
+        wait_for_entry("removed box 2")
+        assert objects() == []
 
-    def test_an_undo_that_was_interrupted_goes_on_in_its_order(self) -> None:
-        path = program(
+    def test_interrupted_undo_resumes_in_order(self) -> None:
+        path = write_script(
             "row",
             """
             def back(made):
@@ -512,53 +512,53 @@ class Flows(unittest.TestCase):
             """,
         )
         assert run(path).returncode == 0
-        taken_back = path.parent / "journal"
+        undo_journal = path.parent / "journal"
         first = subprocess.Popen([sys.executable, str(path), "undo"])
-        while not taken_back.exists() or "4" not in taken_back.read_text():
+        while not undo_journal.exists() or "4" not in undo_journal.read_text():
             time.sleep(0.02)
         first.kill()
         first.wait()
         assert run(path, "undo").returncode == 0
-        order = taken_back.read_text().split()
+        order = undo_journal.read_text().split()
         assert sorted(set(order), reverse=True) == list(dict.fromkeys(order)), order
 
-    def test_whoever_reads_and_undoes_has_the_key_that_it_was_made_with(self) -> None:
+    def test_read_and_undo_receive_creation_key(self) -> None:
         with anneal.flow("keys") as flow:
             cloud.mark("a")
-        flow.wait(PATIENCE)
-        assert len(things()) == 1
-        flow.undo(PATIENCE)
-        assert things() == []
+        flow.wait(TIMEOUT_SECONDS)
+        assert len(objects()) == 1
+        flow.undo(TIMEOUT_SECONDS)
+        assert objects() == []
 
-    def test_an_undo_that_fails_is_told(self) -> None:
+    def test_failed_undo_is_reported(self) -> None:
         with anneal.flow("kept") as flow:
             cloud.keep(1)
-        flow.wait(PATIENCE)
+        flow.wait(TIMEOUT_SECONDS)
         with self.assertRaisesRegex(anneal.StepFailed, "it is in use"):
-            flow.undo(PATIENCE)
+            flow.undo(TIMEOUT_SECONDS)
 
-    def test_a_secret_is_not_in_the_template(self) -> None:
+    def test_secret_is_not_in_template(self) -> None:
         with anneal.flow("secrets") as flow:
             paid = cloud.pay("4711-0815")
-        assert flow.wait(PATIENCE)[paid] == 9
+        assert flow.wait(TIMEOUT_SECONDS)[paid] == 9
         assert "4711-0815" not in json.dumps(flow.template)
         with anneal.flow("secrets", start=False) as flow:
             cloud.pay(("4711-0815", "123"))
         assert "4711-0815" not in json.dumps(flow.template)
 
-    def test_a_misspelt_option_is_refused_at_once(self) -> None:
-        for wrong, why in (
+    def test_invalid_option_is_rejected_at_definition(self) -> None:
+        for options, message in (
             ({"undoo": print}, "did you mean 'undo'"),
-            ({"secret": "sise"}, "there is no argument 'sise'"),
+            ({"secret": "sise"}, "the step has no parameter 'sise'"),
             ({"lost": "never"}, "again, undo, ask"),
-            ({"timeout": -1}, "no number from 0 on"),
-            ({"retry": 3}, "no class of exceptions"),
+            ({"timeout": -1}, "not a non-negative number"),
+            ({"retry": 3}, "not an exception class"),
         ):
-            with self.assertRaisesRegex(TypeError, why):
-                anneal.step(**wrong)(lambda_free)  # type: ignore[call-overload]
+            with self.assertRaisesRegex(TypeError, message):
+                anneal.step(**options)(identity)  # type: ignore[call-overload]
 
-    def test_a_worker_that_is_told_to_end_finishes_its_step(self) -> None:
-        path = program("leaving", "")
+    def test_worker_finishes_running_step_on_sigterm(self) -> None:
+        path = write_script("leaving", "")
         module = path.with_name("slowly.py")
         module.write_text(
             "import pathlib, time, anneal\n@anneal.step(name='slowly::done')\ndef done(path):\n"
@@ -571,7 +571,7 @@ class Flows(unittest.TestCase):
         import slowly
 
         done = module.with_suffix(".done")
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + TIMEOUT_SECONDS
         flow = anneal.flow("slowly", work=False, start=False)
         with flow:
             slowly.done(str(done))
@@ -580,16 +580,16 @@ class Flows(unittest.TestCase):
                 flow.start()
                 break
             except anneal.AnnealError:
-                assert time.monotonic() < deadline, "no worker has the step"
+                assert time.monotonic() < deadline, "no worker registered the step"
                 time.sleep(0.1)
         while not Path(f"{done}.begun").exists():
-            assert time.monotonic() < deadline, "the step does not begin"
+            assert time.monotonic() < deadline, "the step did not start"
             time.sleep(0.02)
         worker.terminate()
-        assert worker.wait(PATIENCE) == 0
-        assert done.exists(), "it was given up"
+        assert worker.wait(TIMEOUT_SECONDS) == 0
+        assert done.exists(), "the step was abandoned"
 
-    def test_a_step_is_called_in_a_flow_only_and_with_its_arguments(self) -> None:
+    def test_invalid_step_and_flow_usage_is_rejected(self) -> None:
         with self.assertRaisesRegex(anneal.AnnealError, "within `with anneal.flow"):
             cloud.make_box(1)
         with self.assertRaisesRegex(TypeError, "sise"), anneal.flow("wrong"):
@@ -598,24 +598,67 @@ class Flows(unittest.TestCase):
             cloud.make_lid(f"{cloud.make_box(1)['id']}")
         with self.assertRaisesRegex(TypeError, "not known yet"), anneal.flow("wrong"):
             cloud.make_lid(cloud.make_box(1)["kind"] == "box")
-        with self.assertRaisesRegex(TypeError, r"same\(value=…\): JSON has no word for nan"), anneal.flow("wrong"):
-            cloud.same(float("nan"))
-        with self.assertRaisesRegex(TypeError, "did you mean size by sise"):
-            anneal.step(undo=lambda sise, box: None)(lambda_free)
+        with self.assertRaisesRegex(TypeError, r"echo\(value=…\): nan cannot be represented in JSON"), anneal.flow("wrong"):
+            cloud.echo(float("nan"))
+        with self.assertRaisesRegex(TypeError, "did you mean size instead of sise"):
+            anneal.step(undo=lambda sise, box: None)(identity)
         with self.assertRaisesRegex(anneal.AnnealError, "no steps"), anneal.flow("wrong"):
             pass
-        with self.assertRaisesRegex(TypeError, "go_on, stop, undo, and not 'rollback'"):
+        with self.assertRaisesRegex(TypeError, "continue, stop, undo, not 'rollback'"):
             anneal.flow("wrong", on_failure="rollback")
 
-    def test_a_part_that_is_not_there_is_a_failure_of_who_gives_it(self) -> None:
+    def test_missing_result_key_fails_producing_step(self) -> None:
         with anneal.flow("parts", on_failure="undo") as flow:
-            cloud.same(cloud.make_box(1)["idd"])
-        with self.assertRaisesRegex(anneal.StepFailed, "another step takes 'idd' of it, and it has id, kind"):
-            flow.wait(PATIENCE)
-        assert things() == []
+            cloud.echo(cloud.make_box(1)["idd"])
+        with self.assertRaisesRegex(anneal.StepFailed, "another step uses 'idd', but the result has only the keys id, kind"):
+            flow.wait(TIMEOUT_SECONDS)
+        assert objects() == []
         with anneal.flow("parts", on_failure="undo") as flow:
-            cloud.same(cloud.make_box(1)["id"])
-        flow.wait(PATIENCE)
+            cloud.echo(cloud.make_box(1)["id"])
+        flow.wait(TIMEOUT_SECONDS)
+
+
+class Aliases(unittest.TestCase):
+    """Each standard name and its older alias behave identically."""
+
+    def setUp(self) -> None:
+        shutil.rmtree(cloud.WORLD)
+        cloud.WORLD.mkdir()
+
+    def test_partial_result_is_undone(self) -> None:
+        for method in ("record_partial", "made"):
+            with anneal.flow(f"partial-{method}", on_failure="undo") as flow:
+                cloud.fail_after_partial(method)
+            with self.assertRaisesRegex(anneal.StepFailed, "half-way"):
+                flow.wait(TIMEOUT_SECONDS)
+            wait_for_entry(f"removed {method}")
+
+    def test_half_made_sets_partial_result(self) -> None:
+        from anneal._wire import work
+
+        ctx = anneal.Context(work.Call(), print)
+        ctx.half_made = 1
+        assert ctx.partial_result == 1
+
+    def test_continue_and_go_on_submit_same_policy(self) -> None:
+        policies = []
+        for policy in ("continue", "go_on", "stop"):
+            header, _ = anneal.flow("policy", on_failure=policy)._submission(1)  # noqa: SLF001
+            policies.append(header.options.on_failure)
+        assert policies == [1, 1, 2]
+
+    def test_step_options_accept_both_names(self) -> None:
+        for options in ({"concurrency": 2, "previous_names": "old::name"}, {"at_a_time": 2, "former": "old::name"}):
+            step = anneal.step(name="aliases::step", **options)(identity)
+            assert step.concurrency == step.at_a_time == step.told().calls_at_a_time == 2
+            assert step.previous_names == step.former == ("old::name",)
+            step.at_a_time, step.former = 3, ()
+            assert (step.concurrency, step.previous_names) == (3, ())
+
+    def test_option_with_its_alias_is_rejected(self) -> None:
+        for option, alias, value in (("concurrency", "at_a_time", 2), ("previous_names", "former", "old::name")):
+            with self.assertRaisesRegex(TypeError, f"got both '{option}' and its alias '{alias}'"):
+                anneal.step(**{option: value, alias: value})(identity)
 
 
 class LostMember(unittest.TestCase):
@@ -665,10 +708,10 @@ class LostMember(unittest.TestCase):
 
 
 def tearDownModule() -> None:
-    """Leave nothing behind, once the member of this program has ended."""
+    """Remove the temporary directory at exit, after the flows have finished."""
     import atexit
 
-    atexit.register(shutil.rmtree, _PLACE, ignore_errors=True)
+    atexit.register(shutil.rmtree, _TEMP_DIR, ignore_errors=True)
 
 
 if __name__ == "__main__":

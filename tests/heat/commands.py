@@ -1,6 +1,7 @@
-"""The commands `openstack stack …` against a member: commands.py http://HOST:PORT/v1/PROJECT
+"""Run `openstack stack …` commands against a member: commands.py http://HOST:PORT/v1/PROJECT
 
-Each step is what a user types, with what they must get. All run in this one process, since the client takes seconds to start.
+Each step runs commands as a user would and checks their output. All steps share one process, because the client takes
+seconds to start.
 """
 
 import contextlib
@@ -110,7 +111,7 @@ class Client:
         self.access = ["--os-auth-type", "none", "--os-endpoint", url]
 
     def run(self, *words):
-        """What a command prints, and how it ends."""
+        """Run a command and return its exit code, stdout and stderr."""
         out, err = io.StringIO(), io.StringIO()
         with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
             code = shell.main([*self.access, *words])
@@ -123,12 +124,12 @@ class Client:
 
     def json(self, *words):
         out = self.text(*words, "-f", "json")
-        # What --wait tells comes before.
+        # Skip the progress output that --wait prints before the JSON.
         start = min(place for place in (out.find("\n{"), out.find("\n["), 0 if out[:1] in "{[" else -1) if place >= 0)
         return json.loads(out[start:])
 
     def put(self, path, body):
-        """What no command does."""
+        """Send a PUT request, for operations that have no CLI command."""
         headers = {"Content-Type": "application/json"}
         asked = request.Request(f"{self.access[-1]}/{path}", json.dumps(body).encode(), headers, method="PUT")
         with request.urlopen(asked) as answer:
@@ -149,7 +150,7 @@ def same(found, expected):
 
 
 def until(look):
-    """What it finds, as soon as it finds anything."""
+    """Poll until the callback returns a truthy value, and return that value."""
     end = time.monotonic() + 60
     while not (found := look()):
         assert time.monotonic() < end, "it does not come"
@@ -158,7 +159,7 @@ def until(look):
 
 
 def templates(client, files):
-    """What is asked without a stack."""
+    """Check the commands that need no stack."""
     described = client.json("orchestration", "template", "validate", "-t", files["t"])
     same(described["Description"], "two words")
     same(described["Parameters"]["length"]["Type"], "Number")
@@ -228,7 +229,7 @@ def looked_at(client):
 
 
 def in_pages(client):
-    """A few events are the same as among all."""
+    """Check that each page of events matches the corresponding slice of the full list."""
     of_all = lambda query="": [it["id"] for it in client.get(f"stacks/web/events{query}")["events"]]
     newest_first = of_all()
     assert len(newest_first) >= 6 and len(set(newest_first)) == len(newest_first), newest_first
@@ -238,7 +239,7 @@ def in_pages(client):
 
 
 def hooked(client, files):
-    """A resource waits until somebody clears its hook; what is polled is its event."""
+    """Check that a resource waits until its hook is cleared, and that polling returns the hook's event."""
     client.text("stack", "create", "-t", files["t"], "-e", files["h"], "careful")
     waiting = until(lambda: client.json("stack", "hook", "poll", "careful"))
     same([it["Resource Status Reason"] for it in waiting], ["CREATE paused until Hook pre-create is cleared"])
@@ -251,7 +252,7 @@ def hooked(client, files):
 
 
 def gone_back(client, files):
-    """Whoever waits for a stack that goes back sees its failure first."""
+    """Check that a client waiting for a stack sees the failure before the rollback."""
     template = files["dir"] / "fail.yaml"
     template.write_text(
         "heat_template_version: 2021-04-16\nresources: {a: {type: OS::Heat::TestResource, properties: {fail: true}}}\n"
@@ -279,7 +280,7 @@ def updated(client, files):
     same(shown["stack_status"], "UPDATE_COMPLETE")
     same(client.json("stack", "output", "show", "web", "said")["output_value"], "hi")
     same(client.json("stack", "output", "show", "web", "length")["output_value"], 12)
-    # A new template need not have a parameter that was given before.
+    # A new template may omit a parameter that was set earlier.
     less = files["dir"] / "less.yaml"
     less.write_text("heat_template_version: 2021-04-16\nresources: {}\n")
     client.text("stack", "update", "--existing", "-t", str(less), "--wait", "web")
@@ -292,7 +293,7 @@ def updated(client, files):
 
 
 def replaced(client):
-    """The update before has made another secret: what is told of the first one has its id."""
+    """Check that events of the secret that the previous update replaced keep the old physical id."""
     events = client.json("stack", "event", "list", "web")
     of_secret = [it for it in events if it["resource_name"] == "secret"]
     ids = [it["physical_resource_id"] for it in of_secret if it["resource_status"] == "DELETE_COMPLETE"]
@@ -322,7 +323,7 @@ def operated(client):
 
 
 def moved(client, files):
-    """A stack that was forgotten becomes the same again, secrets included."""
+    """Check that abandoning and adopting a stack preserves it, including its secrets."""
     export = files["dir"] / "export.json"
     value_of = lambda: client.json("stack", "resource", "show", "web", "secret")["attributes"]["value"]
     value = value_of()
@@ -351,7 +352,7 @@ def nested(client, files):
     same(template["resources"]["1"], member)
     asked = client.json("stack", "resource", "show", "--with-attr", "resource.1.output", "many", "all")
     same(asked["attributes"]["resource.1.output"], "member 1")
-    # What a template knows a nested stack by is what a client can ask for.
+    # The id that `get_resource` returns for a nested stack is valid in client requests.
     known = client.json("stack", "output", "show", "many", "known")["output_value"]
     same(client.json("stack", "show", known)["id"], inner["id"])
     client.text("stack", "delete", "-y", "--wait", "many")
@@ -359,7 +360,7 @@ def nested(client, files):
 
 
 def configured(client, files):
-    """A config and a deployment without a stack."""
+    """Check a software config and a deployment that belong to no stack."""
     config = client.json("software", "config", "create", "greet", "--group", "script", "--config-file", files["s"])
     same((config["name"], config["group"], config["config"]), ("greet", "script", "echo $who\n"))
     listed = client.json("software", "config", "list")
@@ -397,7 +398,7 @@ def configured(client, files):
 
 
 def deployed(client, files):
-    """The same calls tell of what is in a stack."""
+    """Check that the software config and deployment commands also cover resources in a stack."""
     client.text("stack", "create", "-t", files["d"], "built")
     id_of = lambda name: client.json("stack", "resource", "show", "built", name)["physical_resource_id"]
     same(client.json("software", "config", "show", id_of("script"))["config"], "echo $who")
@@ -415,7 +416,7 @@ def deployed(client, files):
 
 
 def templated(client, files):
-    """A template within a template is a stack, and has that template."""
+    """Check that an `OS::Heat::Stack` resource appears as a stack with its own template."""
     client.text("stack", "create", "-t", files["o"], "--wait", "--poll", "1", "outer")
     same(client.json("stack", "output", "show", "outer", "said")["output_value"], "hello from outer-inner")
     [inner] = client.json("stack", "resource", "list", "outer")
@@ -426,7 +427,7 @@ def templated(client, files):
 
 
 def inside(client, files):
-    """Templates within a template are stacks, each with what it was given and gives."""
+    """Check that nested templates appear as stacks, each with its own parameters and outputs."""
     client.text("stack", "create", "-t", files["b"], "--wait", "--poll", "1", "book")
     word = client.json("stack", "output", "show", "book", "word")["output_value"]
     same(len(word), 5)
@@ -503,7 +504,7 @@ def main(url):
             try:
                 step()
                 print(f"{name}: as with Heat")
-            except Exception as error:  # The steps after it say more.
+            except Exception as error:  # Continue, because later steps may reveal more failures.
                 failed += 1
                 print(f"{name}: {type(error).__name__}: {error}")
         return 1 if failed else 0

@@ -1,6 +1,7 @@
-"""Steps in Python, each with its undo, that an Anneal cluster carries out.
+"""Durable workflows of Python steps, run by an Anneal cluster.
 
-They run in parallel where nothing stands against it, survive the death of any program, and are taken back when one fails.
+Independent steps run in parallel. A flow resumes after any process crashes, and each step can have an undo function
+that rolls it back when the flow fails.
 """
 
 from ._calls import Result

@@ -1,4 +1,4 @@
-"""`python -m anneal worker MODULE…`: carry out the steps of these modules until the program is ended."""
+"""`python -m anneal worker MODULE…`: run the steps defined in the given modules until the process is stopped."""
 
 import argparse
 import importlib
@@ -14,23 +14,25 @@ def main() -> None:
     """Run a worker."""
     parser = argparse.ArgumentParser(prog="python -m anneal")
     commands = parser.add_subparsers(dest="command", required=True)
-    serves = commands.add_parser("worker", help="carry out the steps of modules")
-    serves.add_argument("modules", nargs="+", help="with steps in them, such as billing.steps")
-    serves.add_argument("--endpoints", help="members, HOST:PORT,… [ANNEAL_ENDPOINTS]")
-    serves.add_argument("--capacity", type=int, default=16, help="steps at a time")
-    serves.add_argument("--label", action="append", default=[], metavar="KEY=VALUE", help="for `placement` in templates")
-    given = parser.parse_args()
+    worker_parser = commands.add_parser("worker", help="run the steps defined in Python modules")
+    worker_parser.add_argument("modules", nargs="+", help="modules that define steps, such as billing.steps")
+    worker_parser.add_argument("--endpoints", help="comma-separated member addresses, each HOST:PORT [ANNEAL_ENDPOINTS]")
+    worker_parser.add_argument("--capacity", type=int, default=16, help="maximum number of concurrent steps")
+    worker_parser.add_argument(
+        "--label", action="append", default=[], metavar="KEY=VALUE", help="worker label, matched by `placement` in templates"
+    )
+    args = parser.parse_args()
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(name)s %(message)s")
     sys.path.insert(0, str(Path.cwd()))
-    for module in given.modules:
+    for module in args.modules:
         importlib.import_module(module)
-    labels = dict(label.split("=", 1) for label in given.label)
-    started = worker(cluster=connect(given.endpoints), capacity=given.capacity, labels=labels)
-    # As Ctrl-C: what runs is finished.
+    labels = dict(label.split("=", 1) for label in args.label)
+    step_worker = worker(cluster=connect(args.endpoints), capacity=args.capacity, labels=labels)
+    # Handle SIGTERM like Ctrl-C: running steps finish before the process exits.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    with started:
-        logging.getLogger("anneal").info("carrying out steps")
-        started.serve_forever()
+    with step_worker:
+        logging.getLogger("anneal").info("worker is ready")
+        step_worker.serve_forever()
 
 
 if __name__ == "__main__":

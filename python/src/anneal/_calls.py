@@ -1,4 +1,4 @@
-"""Calls of steps, what they will give, and how both are written in a template."""
+"""Step calls, references to their results, and the template representation of both."""
 
 from __future__ import annotations
 
@@ -10,127 +10,139 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from ._steps import Step
 
-_LONGEST_NAME = 100
-TYPES = {str: "string", int: "number", float: "number", bool: "boolean", dict: "json", list: "json", tuple: "json"}
+_MAX_NAME_LENGTH = 100
+PARAMETER_TYPES = {str: "string", int: "number", float: "number", bool: "boolean", dict: "json", list: "json", tuple: "json"}
 
 
 class Call:
-    """A step of a flow, with its arguments."""
+    """One invocation of a step in a flow, with its arguments."""
 
-    def __init__(self, step: Step[Any], given: str | None, arguments: dict[str, Any]) -> None:
-        """Take what was called."""
+    def __init__(self, step: Step[Any], explicit_name: str | None, arguments: dict[str, Any]) -> None:
+        """Record the step, the name set with `Step.named` (if any) and the arguments."""
         self.step = step
-        self.given = given
+        self.explicit_name = explicit_name
         self.arguments = arguments
-        self.name = given or ""
-        # Kept: in a long row of steps each label has that of the one before in it.
-        self.short = self.label()
+        self.name = explicit_name or ""
+        # Cached, because each label in a long chain of steps contains the label of the previous step.
+        self.short_label = self.label()
 
-    def hides(self, argument: str) -> bool:
-        """Say whether an argument is kept out of the template. What refers to other steps has no value yet."""
+    def is_hidden(self, argument: str) -> bool:
+        """Return whether an argument is passed as a hidden parameter instead of appearing in the template.
+
+        An argument that references another step's result is never hidden, because it has no value yet.
+        """
         value = self.arguments[argument]
-        return argument in self.step.secret and type(value) in TYPES and next(results_in(value), None) is None
+        return argument in self.step.secret and type(value) in PARAMETER_TYPES and next(results_in(value), None) is None
 
     def parameter(self, argument: str) -> str:
-        """Name the parameter that has a secret argument."""
+        """Return the name of the hidden parameter that holds a secret argument."""
         return f"secret_{hashlib.sha256(f'{self.name}/{argument}'.encode()).hexdigest()[:12]}"
 
     def properties(self) -> dict[str, Any]:
-        """Write its arguments as a template has them."""
-        return {name: {"get_param": self.parameter(name)} if self.hides(name) else written(value) for name, value in self.arguments.items()}
+        """Return the arguments as template properties."""
+        return {
+            name: {"get_param": self.parameter(name)} if self.is_hidden(name) else to_template(value)
+            for name, value in self.arguments.items()
+        }
 
-    def label(self, most: int | None = 1) -> str:
-        """Say which call it is, by what it was first given: that names things, as a rule."""
-        shown = [value for name, value in self.arguments.items() if name not in self.step.secret][:most]
-        texts = [f"{it.call.short}{''.join(f'.{part}' for part in it.path)}" if isinstance(it, Result) else str(it) for it in shown]
-        text = f"{self.step.function.__name__}({', '.join(texts)})"
-        plain = "".join(letter if letter.isprintable() and letter != "/" else "_" for letter in text)
-        if plain == text and len(text) <= _LONGEST_NAME:
+    def label(self, max_arguments: int | None = 1) -> str:
+        """Return a label built from the first `max_arguments` non-secret arguments, which usually identify the object."""
+        shown = [value for name, value in self.arguments.items() if name not in self.step.secret][:max_arguments]
+        arguments = [
+            f"{item.call.short_label}{''.join(f'.{part}' for part in item.path)}" if isinstance(item, Result) else str(item)
+            for item in shown
+        ]
+        text = f"{self.step.function.__name__}({', '.join(arguments)})"
+        sanitized = "".join(char if char.isprintable() and char != "/" else "_" for char in text)
+        if sanitized == text and len(text) <= _MAX_NAME_LENGTH:
             return text
-        return f"{plain[:_LONGEST_NAME]}~{hashlib.sha256(text.encode()).hexdigest()[:6]}"
+        return f"{sanitized[:_MAX_NAME_LENGTH]}~{hashlib.sha256(text.encode()).hexdigest()[:6]}"
 
 
 class Result:
-    """What a step will give. Pass it, or a part of it, to other steps; `flow.wait()[it]` is its value."""
+    """A reference to the future result of a step.
+
+    Pass the reference, or an item of it, to other steps. `flow.wait()[result]` returns the value.
+    """
 
     def __init__(self, call: Call, path: tuple[str | int, ...] = ()) -> None:
-        """Refer to this step."""
+        """Create a reference to the result of `call`, or to the item at `path` within that result."""
         self.call = call
         self.path = path
 
     @property
     def name(self) -> str:
-        """The step's name, once the flow is written."""
-        return self.call.name or self.call.short
+        """The name of the step, which is final once the flow's template has been built."""
+        return self.call.name or self.call.short_label
 
     def __getitem__(self, key: str | int) -> Result:
-        """Refer to a part of it."""
+        """Return a reference to an item of the result."""
         return Result(self.call, (*self.path, key))
 
     def __iter__(self) -> Iterator[Any]:
-        """Refuse: nobody knows yet how many there are."""
-        raise TypeError(f"what {self.name} gives is not known yet: pass it to a step, or take parts of it by their keys")
+        """Raise `TypeError`, because the number of items is not known yet."""
+        raise TypeError(f"the result of {self.name} is not known yet: pass it to a step, or access its items by key")
 
     def __bool__(self) -> bool:
-        """Refuse, likewise."""
-        raise TypeError(f"what {self.name} gives is not known yet: decide on it within a step")
+        """Raise `TypeError`, because the value is not known yet."""
+        raise TypeError(f"the result of {self.name} is not known yet: test it inside a step")
 
     def __eq__(self, other: object) -> bool:
-        """Refuse, likewise."""
+        """Compare two references. Comparing with a plain value raises `TypeError`."""
         if isinstance(other, Result):
             return self.call is other.call and self.path == other.path
-        raise TypeError(f"what {self.name} gives is not known yet: compare it within a step")
+        raise TypeError(f"the result of {self.name} is not known yet: compare it inside a step")
 
     def __hash__(self) -> int:
-        """Tell it from others."""
+        """Hash the identity of the call and the path."""
         return hash((id(self.call), self.path))
 
     def __str__(self) -> str:
-        """Refuse: the text would have no value in it."""
-        raise TypeError(f"what {self.name} gives is not known yet: put texts together within a step")
+        """Raise `TypeError`, because the string would not contain the value."""
+        raise TypeError(f"the result of {self.name} is not known yet: build the string inside a step")
 
     def __format__(self, spec: str) -> str:
-        """Refuse, likewise."""
+        """Raise `TypeError`, like `__str__`."""
         return str(self)
 
     def __repr__(self) -> str:
-        """Name the step."""
+        """Show the step name and the path."""
         return f"<result of {self.name}{''.join(f'[{part!r}]' for part in self.path)}>"
 
 
-def written(value: Any) -> Any:
-    """Write a value so that the template says just that, whatever it looks like."""
+def to_template(value: Any) -> Any:
+    """Convert a value to template syntax, escaping data that could be mistaken for an intrinsic function."""
     if isinstance(value, Result):
         return {"get_attr": [value.name, "result", *value.path]}
     if isinstance(value, Mapping):
         if any(not isinstance(key, str) for key in value):
-            raise TypeError(f"keys are texts, and {value!r} has others")
-        items = {key: written(item) for key, item in value.items()}
+            raise TypeError(f"mapping keys must be strings: {value!r}")
+        items = {key: to_template(item) for key, item in value.items()}
         if len(items) != 1:
             return items
-        # With one key it could be taken for a function.
+        # A mapping with a single key would be parsed as an intrinsic function.
         ((key, item),) = items.items()
         return {"map_replace": [{"key-0": item}, {"keys": {"key-0": key}}]}
     if isinstance(value, (list, tuple)):
-        return [written(item) for item in value]
+        return [to_template(item) for item in value]
     if isinstance(value, float) and not math.isfinite(value):
-        raise TypeError(f"JSON has no word for {value}")
+        raise TypeError(f"{value} cannot be represented in JSON")
     if value is None or isinstance(value, (str, int, float, bool)):
         return value
-    raise TypeError(f"{type(value).__name__} can't be given to a step: what steps take and give is what JSON can say")
+    raise TypeError(f"cannot pass {type(value).__name__} to a step: arguments and results must be JSON-serializable")
 
 
-def copied(value: Any) -> Any:
-    """Keep a value as it is now: a loop may change its list or dictionary before the flow starts."""
+def snapshot(value: Any) -> Any:
+    """Deep-copy containers, because the caller may mutate a list or dictionary before the flow starts."""
     if isinstance(value, Mapping):
-        return {key: copied(item) for key, item in value.items()}
+        return {key: snapshot(item) for key, item in value.items()}
     if isinstance(value, list):
-        return [copied(item) for item in value]
-    return tuple(map(copied, value)) if isinstance(value, tuple) else value
+        return [snapshot(item) for item in value]
+    return tuple(map(snapshot, value)) if isinstance(value, tuple) else value
 
 
 def results_in(value: Any) -> Iterator[Result]:
-    """Go through the results of other steps that are in it."""
+    """Yield every `Result` nested in a value."""
     if isinstance(value, Result):
         yield value
     elif isinstance(value, (Mapping, list, tuple)):

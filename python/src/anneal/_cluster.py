@@ -1,4 +1,4 @@
-"""The way to a cluster: one that is named, or a member that is started here and keeps what it knows beside the program's user."""
+"""gRPC client for a configured cluster, or for an embedded member that stores its state in the user's state directory."""
 
 from __future__ import annotations
 
@@ -18,20 +18,20 @@ from typing import IO, TYPE_CHECKING, Any, TypeVar
 import grpc
 
 from ._errors import ClusterError
-from ._wire import answer_of, api
+from ._wire import api, response_class
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
-_PATIENCE = 30.0
-_BETWEEN = 0.2
-_SMALL_MESSAGES = [("grpc.max_receive_message_length", 64 << 20), ("grpc.keepalive_time_ms", 10_000)]
+_RETRY_TIMEOUT_SECONDS = 30.0
+_RETRY_DELAY_SECONDS = 0.2
+_CHANNEL_OPTIONS = [("grpc.max_receive_message_length", 64 << 20), ("grpc.keepalive_time_ms", 10_000)]
 _SUBMIT = "/anneal.v1.Stacks/Submit"
 _STATUS = "/anneal.v1.Cluster/Status"
 # The base revision that turns a submission into an inquiry about its request id.
 _INQUIRY_BASE = 2**64 - 1
 # The transport's errors for a member that has died or stalled.
-_LOST = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.UNKNOWN, grpc.StatusCode.DEADLINE_EXCEEDED)
+_MEMBER_LOST_CODES = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.UNKNOWN, grpc.StatusCode.DEADLINE_EXCEEDED)
 T = TypeVar("T")
 
 
@@ -40,38 +40,45 @@ class _MemberLostError(ClusterError):
 
 
 class Cluster:
-    """Members that are asked in turn, until one answers."""
+    """A cluster client that fails over between members until one responds."""
 
     def __init__(self, endpoints: Sequence[str], namespace: str = "default", token: str | None = None) -> None:
-        """Connect when it is first asked. `endpoints`: HOST:PORT each."""
+        """Create a client for `endpoints`, each `HOST:PORT`. Connections are opened on first use."""
         self.namespace = namespace
         self.token = token
         self.endpoints = [endpoint.strip() for endpoint in endpoints]
         for endpoint in self.endpoints:
             if not re.fullmatch(r"(\[[0-9A-Fa-f:.]+\]|[^\s:/]+):\d{1,5}", endpoint):
-                raise ClusterError(f"{endpoint!r} is no HOST:PORT of a member")
+                raise ClusterError(f"invalid member address {endpoint!r}: expected HOST:PORT")
         self._metadata = (("authorization", f"Bearer {token}"),) if token else ()
         self._credentials = _credentials()
         self._channels: dict[str, grpc.Channel] = {}
-        self._good = 0
+        self._current = 0
         self._lock = threading.Lock()
 
-    def ask(self, method: str, request: Any, patience: float = _PATIENCE) -> Any:
-        """Call a method by its path. A request that changes something has an id, so that asking again does it once."""
+    def ask(self, method: str, request: Any, patience: float = _RETRY_TIMEOUT_SECONDS) -> Any:
+        """Call a unary method by its path, retrying for up to `patience` seconds.
+
+        Retries are safe because mutating requests carry a request id.
+        """
         return self._try_each(
             lambda channel: _method(channel, "unary_unary", method)(request, timeout=10, metadata=self._metadata), patience
         )
 
     def ask_for_all(self, method: str, request: Any) -> list[Any]:
-        """Call a method that answers in pieces."""
+        """Call a server-streaming method and return all responses."""
         return self._try_each(lambda channel: list(_method(channel, "unary_stream", method)(request, timeout=60, metadata=self._metadata)))
 
     def send(self, method: str, chunks: Sequence[Any]) -> Any:
-        """Call a method that takes its request in pieces."""
+        """Call a client-streaming method and return its response."""
         return self._try_each(lambda channel: self._stream(channel, method, chunks))
 
     def submit(self, chunks: Sequence[Any]) -> Any:
-        """Submit a change. If the member that compiles it dies, ask the next leader what became of it instead of sending it again."""
+        """Submit a change.
+
+        If the member dies while compiling the change, query the next leader for the outcome instead of sending the
+        change again.
+        """
         try:
             return self._try_once(lambda channel: self._stream(channel, _SUBMIT, chunks), is_forwarded=True)
         except _MemberLostError as lost:
@@ -84,38 +91,38 @@ class Cluster:
         return self._try_once(lambda channel: self._stream(channel, _SUBMIT, chunks), is_forwarded=True)
 
     def send_for_all(self, method: str, chunks: Sequence[Any]) -> list[Any]:
-        """Send a submission to a method that answers in pieces."""
+        """Send a submission to a bidirectional streaming method and return all responses."""
         return self._try_once(
             lambda channel: list(_method(channel, "stream_stream", method)(iter(chunks), timeout=60, metadata=self._metadata)),
             is_forwarded=False,
         )
 
     def watch(self, method: str, request: Any, seconds: float) -> Iterator[Any]:
-        """Open a stream of answers, for so long at most."""
-        answers: Iterator[Any] = self._try_each(
+        """Open a response stream that lasts at most `seconds`."""
+        responses: Iterator[Any] = self._try_each(
             lambda channel: _method(channel, "unary_stream", method)(request, timeout=seconds, metadata=self._metadata)
         )
-        return answers
+        return responses
 
     def converse(self, method: str, said: Iterable[Any]) -> Any:
-        """Open a stream in both directions, to the member that answered last."""
-        channel = self._channel(self.endpoints[self._good])
+        """Open a bidirectional stream to the member that responded last, and send the requests in `said`."""
+        channel = self._channel(self.endpoints[self._current])
         return _method(channel, "stream_stream", method)(iter(said), metadata=self._metadata)
 
     def go_elsewhere(self) -> None:
-        """Ask another member first from now on."""
-        self._good = (self._good + 1) % len(self.endpoints)
+        """Switch to the next endpoint for subsequent requests."""
+        self._current = (self._current + 1) % len(self.endpoints)
 
-    def _asked(self) -> str:
-        return f"nobody answers at {', '.join(self.endpoints)}: "
+    def _unreachable_prefix(self) -> str:
+        return f"cannot reach a member at {', '.join(self.endpoints)}: "
 
     def _channel(self, address: str) -> grpc.Channel:
         with self._lock:
             if address not in self._channels:
                 self._channels[address] = (
-                    grpc.secure_channel(address, self._credentials, _SMALL_MESSAGES)
+                    grpc.secure_channel(address, self._credentials, _CHANNEL_OPTIONS)
                     if self._credentials
-                    else grpc.insecure_channel(address, _SMALL_MESSAGES)
+                    else grpc.insecure_channel(address, _CHANNEL_OPTIONS)
                 )
             return self._channels[address]
 
@@ -129,13 +136,14 @@ class Cluster:
         """Send a submission like `_try_each`, but not again after a member was lost while it compiled the submission."""
 
         def attempt(channel: grpc.Channel) -> T:
-            # A member that is down already fails here, so that a later error means that it has just been lost.
+            # A member that is already down fails this request, so a later error means that the member was lost during the
+            # submission.
             member = _method(channel, "unary_unary", _STATUS)(api.MembersRequest(local=True), timeout=10, metadata=self._metadata)
             compiles = not is_forwarded or member.leader in (0, member.answered_by)
             try:
                 return send(channel)
             except grpc.RpcError as error:
-                is_broken = error.code() in _LOST and not _detail(error).reason
+                is_broken = error.code() in _MEMBER_LOST_CODES and not _detail(error).reason
                 if (is_broken and compiles) or "anneal-leader-lost" in _trailers(error):
                     raise _MemberLostError(
                         f"a member was lost while it compiled this submission ({error.details()}). The submission may have crashed the "
@@ -146,18 +154,18 @@ class Cluster:
 
         return self._try_each(attempt)
 
-    def _try_each(self, ask: Callable[[grpc.Channel], T], patience: float = _PATIENCE) -> T:
-        until = time.monotonic() + patience
+    def _try_each(self, send: Callable[[grpc.Channel], T], timeout: float = _RETRY_TIMEOUT_SECONDS) -> T:
+        deadline = time.monotonic() + timeout
         while True:
             try:
-                return ask(self._channel(self.endpoints[self._good]))
+                return send(self._channel(self.endpoints[self._current]))
             except grpc.RpcError as error:
-                passes = error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
-                if not passes or time.monotonic() > until:
-                    message = f"{self._asked()}{error.details() or error.code().name}" if passes else error.details()
-                    raise _cluster_error(message, error) from error
+                is_transient = error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
+                if not is_transient or time.monotonic() > deadline:
+                    message = f"{self._unreachable_prefix()}{error.details() or error.code().name}" if is_transient else error.details()
+                    raise _cluster_error(message or "", error) from error
                 self.go_elsewhere()
-                time.sleep(_BETWEEN)
+                time.sleep(_RETRY_DELAY_SECONDS)
 
 
 def _trailers(error: BaseException | None) -> dict[str, Any]:
@@ -180,18 +188,26 @@ def _cluster_error(message: str, error: grpc.RpcError) -> ClusterError:
 
 
 def _inquiry(first: Any) -> Any:
-    """Build a request that returns the stored response to the submission that begins with this chunk, and is rejected if there is none."""
-    asked = first.whole.header if first.HasField("whole") else first.header
+    """Build a request for the stored response to the submission that starts with the chunk `first`.
+
+    The cluster rejects the request if no response is stored.
+    """
+    original = first.whole.header if first.HasField("whole") else first.header
     header = api.SubmitHeader(
-        request_id=asked.request_id, namespace=asked.namespace, name=asked.name, verb=asked.verb, by=asked.by, base_revision=_INQUIRY_BASE
+        request_id=original.request_id,
+        namespace=original.namespace,
+        name=original.name,
+        verb=original.verb,
+        by=original.by,
+        base_revision=_INQUIRY_BASE,
     )
     return api.SubmitChunk(whole=api.SubmitWhole(header=header, texts=[api.TextPart(kind="KIND_TEMPLATE", name="inquiry")]))
 
 
 @functools.cache
 def _method(channel: grpc.Channel, form: str, method: str) -> Any:
-    """Give what calls a method. `form`: as gRPC names it, what goes out and what comes back."""
-    return getattr(channel, form)(method, _serialize, answer_of(method).FromString)
+    """Return the gRPC callable for a method. `form` is the name of the channel's factory, such as `unary_stream`."""
+    return getattr(channel, form)(method, _serialize, response_class(method).FromString)
 
 
 def _serialize(message: Any) -> bytes:
@@ -200,94 +216,97 @@ def _serialize(message: Any) -> bytes:
 
 
 def _credentials() -> grpc.ChannelCredentials | None:
-    paths = [os.environ.get(f"ANNEAL_TLS_{what}") for what in ("CA", "KEY", "CERT")]
+    paths = [os.environ.get(f"ANNEAL_TLS_{suffix}") for suffix in ("CA", "KEY", "CERT")]
     if not paths[0]:
         return None
     return grpc.ssl_channel_credentials(*[Path(path).read_bytes() if path else None for path in paths])
 
 
-_NAMED: Cluster | None = None
-_HELD: list[IO[str]] = []
+_default_cluster: Cluster | None = None
+_HELD_LOCKS: list[IO[str]] = []
 _DEFAULT_LOCK = threading.Lock()
 
 
 def connect(endpoints: str | Sequence[str] | None = None, namespace: str | None = None, token: str | None = None) -> Cluster:
-    """Use the members at these addresses, as `anneal` does by `ANNEAL_ENDPOINTS`, `ANNEAL_NAMESPACE` and `ANNEAL_TOKEN`.
+    """Return a client for the members at `endpoints`.
 
-    Flows and workers use those that were named last. If none is named, one is started here, and ends with the program. What it
-    knows stays, so that the program goes on where it stopped when it is run again.
+    Like the `anneal` command, the arguments default to `ANNEAL_ENDPOINTS`, `ANNEAL_NAMESPACE` and `ANNEAL_TOKEN`. Flows
+    and workers use the endpoints that were passed most recently.
+
+    If no endpoints are configured, an embedded member is started, and stops when the program exits. Its state is
+    persisted, so the next run of the program resumes where this one stopped.
     """
-    global _NAMED  # noqa: PLW0603 - the cluster of the program
+    global _default_cluster  # noqa: PLW0603 - process-wide default
     with _DEFAULT_LOCK:
-        if _NAMED and not endpoints:
-            return _cluster(tuple(_NAMED.endpoints), namespace or _NAMED.namespace, token or _NAMED.token)
-        named = endpoints or os.environ.get("ANNEAL_ENDPOINTS") or _embedded()
-        addresses = tuple(address.strip() for address in (named.split(",") if isinstance(named, str) else named))
-        within = namespace or os.environ.get("ANNEAL_NAMESPACE") or "default"
-        cluster = _cluster(addresses, within, token or os.environ.get("ANNEAL_TOKEN"))
+        if _default_cluster and not endpoints:
+            return _cluster(tuple(_default_cluster.endpoints), namespace or _default_cluster.namespace, token or _default_cluster.token)
+        configured = endpoints or os.environ.get("ANNEAL_ENDPOINTS") or _embedded_address()
+        addresses = tuple(address.strip() for address in (configured.split(",") if isinstance(configured, str) else configured))
+        effective_namespace = namespace or os.environ.get("ANNEAL_NAMESPACE") or "default"
+        cluster = _cluster(addresses, effective_namespace, token or os.environ.get("ANNEAL_TOKEN"))
         if endpoints:
-            _NAMED = cluster
+            _default_cluster = cluster
         return cluster
 
 
 @functools.cache
 def _cluster(endpoints: tuple[str, ...], namespace: str, token: str | None) -> Cluster:
-    """Give the same one each time: each has connections and a worker of its own, which stay until the program ends."""
+    """Return a cached client, because each client has connections and a worker that live until the process exits."""
     return Cluster(endpoints, namespace, token)
 
 
 @functools.cache
-def _embedded() -> str:
-    """Use the member of this program, which other runs of it may use too; start it if there is none."""
-    directory = _own_directory()
+def _embedded_address() -> str:
+    """Return the address of this script's embedded member, starting it if needed. Concurrent runs share the member."""
+    directory = _state_directory()
     directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-    # Held until this process has ended.
+    # The lock is held until this process exits.
     users = (directory / "users").open("w")
-    _HELD.append(users)
+    _HELD_LOCKS.append(users)
     with (directory / "starting").open("w") as starting:
         fcntl.flock(starting, fcntl.LOCK_EX)
         fcntl.flock(users, fcntl.LOCK_SH)
-        return (directory / "address").read_text() if _is_kept(directory) else _start(directory)
+        return (directory / "address").read_text() if _is_supervised(directory) else _start(directory)
 
 
 def _start(directory: Path) -> str:
-    named = os.environ.get("ANNEAL_BINARY")
-    program = shutil.which(named or "anneal")
-    if named and not program:
-        raise ClusterError(f"there is no program {named}, which ANNEAL_BINARY names")
-    if not program:
-        raise ClusterError("there is no program `anneal` in PATH: install it, or name a cluster by ANNEAL_ENDPOINTS")
-    command = [program, "serve", "--data-dir", str(directory / "member"), "--capacity", "8"]
+    override = os.environ.get("ANNEAL_BINARY")
+    executable = shutil.which(override or "anneal")
+    if override and not executable:
+        raise ClusterError(f"executable {override} not found (set by ANNEAL_BINARY)")
+    if not executable:
+        raise ClusterError("`anneal` not found in PATH: install it, or set ANNEAL_ENDPOINTS to use an existing cluster")
+    command = [executable, "serve", "--data-dir", str(directory / "member"), "--capacity", "8"]
     environment = {name: value for name, value in os.environ.items() if not name.startswith("ANNEAL_")}
     environment["ANNEAL_HOST_DIR"] = str(directory / "host")
-    keeper = subprocess.Popen(  # noqa: S603 - the program is the one that was installed
-        [sys.executable, str(Path(__file__).with_name("_keeper.py")), str(directory), *command],
+    supervisor = subprocess.Popen(  # noqa: S603 - runs the installed `anneal` executable
+        [sys.executable, str(Path(__file__).with_name("_supervisor.py")), str(directory), *command],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.DEVNULL,
         start_new_session=True,
         env=environment,
     )
-    address = keeper.stdout.readline().decode().strip() if keeper.stdout else ""
-    # It ends by itself, and is nobody's child then.
-    keeper.returncode = 0
+    address = supervisor.stdout.readline().decode().strip() if supervisor.stdout else ""
+    # The supervisor is detached and exits by itself, so `Popen` must not track it as a running child.
+    supervisor.returncode = 0
     if not address:
-        raise ClusterError(f"the member of this program does not start: {(directory / 'log').read_text()[-2000:].strip()}")
+        raise ClusterError(f"failed to start the embedded member: {(directory / 'log').read_text()[-2000:].strip()}")
     return address
 
 
-def _own_directory() -> Path:
+def _state_directory() -> Path:
     state = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state")
     script = Path(sys.argv[0] or "interactive").resolve()
     name = f"{script.stem}-{hashlib.sha256(str(script).encode()).hexdigest()[:8]}"
     return Path(os.environ.get("ANNEAL_FLOWS_DIR") or state / "anneal" / "flows") / name
 
 
-def _is_kept(directory: Path) -> bool:
-    """Say whether a keeper runs there."""
-    with (directory / "keeper").open("w") as keeper:
+def _is_supervised(directory: Path) -> bool:
+    """Return whether a supervisor is running for `directory`."""
+    with (directory / "keeper").open("w") as supervisor:
         try:
-            fcntl.flock(keeper, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.flock(supervisor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             return True
     return False

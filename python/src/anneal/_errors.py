@@ -1,14 +1,14 @@
-"""What steps raise to say how a failure is to be taken, and what flows raise."""
+"""Exceptions raised by flows, and exceptions that steps raise to control retries."""
 
 from __future__ import annotations
 
 
 class AnnealError(Exception):
-    """Whatever this package raises by itself."""
+    """Base class of this package's exceptions."""
 
 
 class ClusterError(AnnealError):
-    """The cluster has refused something, or does not answer."""
+    """The cluster rejected a request or is unreachable."""
 
     reason: str = ""
     """The stable code of the error, such as `stack_not_found`. Empty if no member responded."""
@@ -18,22 +18,25 @@ class ClusterError(AnnealError):
 
 
 class StepFailed(AnnealError):
-    """A step of a flow has failed. Its own exception, if it was raised in this process, is the cause."""
+    """A step of a flow failed.
+
+    If the step ran in this process, `__cause__` is the exception that the step raised.
+    """
 
     def __init__(self, step: str, message: str) -> None:
-        """Name the step, and what it said."""
+        """Store the name of the failed step and its error message."""
         super().__init__(f"{step}: {message}")
         self.step = step
 
 
 class Retry(AnnealError):
-    """Raised by a step: it may go well later. `after` is when to try again, in seconds."""
+    """Raised by a step to report a transient failure and request a retry."""
 
     def __init__(self, message: str, after: float | None = None) -> None:
-        """Say why, and when."""
+        """Store the error message and `after`, the delay before the retry in seconds."""
         super().__init__(message)
         self.after = after
 
 
 class Fail(AnnealError):
-    """Raised by a step: to try again would change nothing."""
+    """Raised by a step to report a permanent failure that a retry would not fix."""

@@ -1,4 +1,4 @@
-"""Threads that carry steps out. A step that never ends does not keep its program from ending."""
+"""Thread pool for steps. The threads are daemons, so a hung step does not prevent the process from exiting."""
 
 from __future__ import annotations
 
@@ -10,22 +10,22 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 
-class Threads:
-    """So many at most, started when they are needed."""
+class DaemonPool:
+    """A bounded pool of daemon threads that are started on demand."""
 
-    def __init__(self, most: int) -> None:
-        """Begin with none."""
-        self._most = most
+    def __init__(self, max_threads: int) -> None:
+        """Create an empty pool."""
+        self._max_threads = max_threads
         self._jobs: queue.SimpleQueue[Callable[[], Any]] = queue.SimpleQueue()
         self._lock = threading.Lock()
         self._started = 0
         self._unfinished = 0
 
     def submit(self, job: Callable[[], Any]) -> None:
-        """Have a job done as soon as there is a thread for it."""
+        """Queue a job, and start a new thread if all threads are busy and the limit allows."""
         with self._lock:
             self._unfinished += 1
-            if self._unfinished > self._started < self._most:
+            if self._unfinished > self._started < self._max_threads:
                 self._started += 1
                 threading.Thread(target=self._work, name="anneal-step", daemon=True).start()
         self._jobs.put(job)

@@ -1,4 +1,4 @@
-"""Messages and calls as members speak them, from the descriptors that come with this package."""
+"""Protobuf message classes, built at import time from the descriptors bundled in `wire.bin`."""
 
 from __future__ import annotations
 
@@ -15,22 +15,22 @@ for _file in _FILES.file:
 
 
 class Package:
-    """The messages of one package, by name."""
+    """Exposes the message classes of a protobuf package as attributes."""
 
     def __init__(self, name: str) -> None:
-        """Look in the package of this name."""
+        """Resolve messages in the protobuf package `name`."""
         self._name = name
 
     def __getattr__(self, name: str) -> Any:
-        """Give the class of a message."""
-        found = message_factory.GetMessageClass(_POOL.FindMessageTypeByName(f"{self._name}.{name}"))
-        setattr(self, name, found)
-        return found
+        """Return the class of the message `name`, and cache it."""
+        message_class = message_factory.GetMessageClass(_POOL.FindMessageTypeByName(f"{self._name}.{name}"))
+        setattr(self, name, message_class)
+        return message_class
 
 
 @functools.cache
-def answer_of(method: str) -> Any:
-    """Give the class of what a method answers, by its path `/package.Service/Method`."""
+def response_class(method: str) -> Any:
+    """Return the response class of a gRPC method, given as `/package.Service/Method`."""
     service, name = method.lstrip("/").split("/")
     return message_factory.GetMessageClass(_POOL.FindServiceByName(service).methods_by_name[name].output_type)
 
