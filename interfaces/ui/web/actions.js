@@ -1,16 +1,16 @@
-// What can be asked of a whole stack, as far as it makes sense now and whoever looks may do it.
+// Stack-level action buttons, filtered by the stack's status and the user's role.
 
-import { call, change } from "./api.js";
-import { ask } from "./dialog.js";
+import { call, mutate } from "./api.js";
+import { confirmDialog } from "./dialog.js";
 import { el } from "./dom.js";
 import { notice, perform } from "./notice.js";
 import { toStack } from "./route.js";
-import { author, may } from "./session.js";
+import { author, hasRole } from "./session.js";
 import { submission } from "./submission.js";
 import { count } from "./words.js";
 
-/** Resources that are tried again one by one. */
-const FEW = 20;
+/** Maximum number of failed resources to retry individually. */
+const MAX_INDIVIDUAL_RETRIES = 20;
 
 /** @typedef {import("./types.js").Stack} Stack */
 
@@ -22,59 +22,59 @@ export const isPaused = ({ status, paused }) => paused || status === "paused";
  * @param {() => void} check
  */
 export function actions(stack, check) {
-  if (!may("operator", stack.namespace) || stack.status === "deleted") return [];
+  if (!hasRole("operator", stack.namespace) || stack.status === "deleted") return [];
   const { namespace, name, status, revision } = stack;
-  const verb = (/** @type {string} */ method, /** @type {object} */ more = {}) =>
-    change(`Stacks/${method}`, (request_id) => ({ request_id, namespace, name, by: author(), ...more }));
+  const send = (/** @type {string} */ method, /** @type {object} */ fields = {}) =>
+    mutate(`Stacks/${method}`, (request_id) => ({ request_id, namespace, name, by: author(), ...fields }));
   const button = (/** @type {string} */ text, /** @type {() => void} */ click) =>
     el("button", { type: "button", "data-key": text, click }, text);
-  const now = (
+  const actionButton = (
     /** @type {string} */ text,
-    /** @type {() => Promise<unknown>} */ act,
-    /** @type {string} */ done,
-  ) => button(text, () => perform(act, done));
+    /** @type {() => Promise<unknown>} */ action,
+    /** @type {string} */ successMessage,
+  ) => button(text, () => perform(action, successMessage));
 
-  const isMoving = status === "converging" || (status === "deleting" && !stack.stuck);
-  const isHeld = stack.counts.failed > 0 || (status === "failed" && stack.counts.on_hold === 0);
+  const isInProgress = status === "converging" || (status === "deleting" && !stack.stuck);
+  const hasFailures = stack.counts.failed > 0 || (status === "failed" && stack.counts.on_hold === 0);
   const toggle = () =>
     isPaused(stack)
-      ? perform(() => verb("Resume"), "It goes on.")
-      : perform(() => verb("Pause"), "Nothing new starts. What runs comes to its end.");
+      ? perform(() => send("Resume"), "Stack resumed.")
+      : perform(() => send("Pause"), "Stack paused. Running actions will finish.");
   return [
-    isHeld && status !== "deleting"
-      ? now(
-          "Try again",
-          () => again(stack),
-          "Its failures are forgotten: all that had failed is tried again.",
-        )
+    hasFailures && status !== "deleting"
+      ? actionButton("Retry", () => retryFailed(stack), "Retrying all failed resources.")
       : null,
-    // Also a stack that has failed is tried again by itself, and one that has converged is healed.
-    el("button", { type: "button", "data-key": "pause", click: toggle }, isPaused(stack) ? "Resume" : "Pause"),
+    // Pause applies in every status: failed stacks retry automatically, and converged stacks repair drift.
+    el(
+      "button",
+      { type: "button", "data-key": "pause", click: toggle },
+      isPaused(stack) ? "Resume" : "Pause",
+    ),
     status === "converging" || status === "failed"
-      ? button(status === "failed" ? "Go back…" : "Cancel…", () => stop(stack, verb))
+      ? button(status === "failed" ? "Roll back…" : "Cancel…", () => confirmCancel(stack, send))
       : null,
-    !isMoving && status !== "deleting" ? button("Check", check) : null,
+    !isInProgress && status !== "deleting" ? button("Check drift", check) : null,
     status !== "deleting"
-      ? el("a", { "data-key": "edit", class: "button", href: toStack(stack, "change") }, "Change…")
+      ? el("a", { "data-key": "edit", class: "button", href: toStack(stack, "change") }, "Edit…")
       : null,
     status !== "deleting"
-      ? button("Delete…", () => remove(stack, () => verb("Delete", { base_revision: revision })))
+      ? button("Delete…", () => confirmDelete(stack, () => send("Delete", { base_revision: revision })))
       : null,
   ];
 }
 
 /**
- * Forgets failures: one by one while they are few, else by the same declaration once more, which makes no revision but has the
- * member read the whole template again.
+ * Retries all failed resources. A few failures are retried individually. Otherwise the current template is
+ * resubmitted, which creates no revision but makes the member parse the whole template again.
  * @param {Stack} stack
  */
-async function again({ namespace, name, counts }) {
+async function retryFailed({ namespace, name, counts }) {
   /** @type {import("./types.js").Overview} */
   const { notable } = await call("Stacks/Overview", { namespace, name });
   const failed = notable.filter((it) => it.phase === "failed");
-  if (failed.length > 0 && failed.length === counts.failed && failed.length <= FEW) {
+  if (failed.length > 0 && failed.length === counts.failed && failed.length <= MAX_INDIVIDUAL_RETRIES) {
     for (const it of failed) {
-      await change("Resources/Retry", (request_id) => ({
+      await mutate("Resources/Retry", (request_id) => ({
         request_id,
         namespace,
         stack: name,
@@ -84,62 +84,70 @@ async function again({ namespace, name, counts }) {
     return;
   }
   const header = { namespace, name, by: author(), verb: "VERB_UPDATE", keep_absent: true };
-  const none = { kind: /** @type {const} */ ("KIND_TEMPLATE"), name: "template", data: new Uint8Array() };
-  await change("Stacks/Submit", (request_id) => submission({ ...header, request_id }, [none]));
+  const emptyTemplate = {
+    kind: /** @type {const} */ ("KIND_TEMPLATE"),
+    name: "template",
+    data: new Uint8Array(),
+  };
+  await mutate("Stacks/Submit", (request_id) => submission({ ...header, request_id }, [emptyTemplate]));
 }
 
 /**
  * @param {Stack} stack
- * @param {(method: string, more: object) => Promise<unknown>} verb
+ * @param {(method: string, more: object) => Promise<unknown>} send
  */
-function stop({ name, status, settled_revision }, verb) {
-  const to =
+function confirmCancel({ name, status, settled_revision }, send) {
+  const target =
     settled_revision > 0
-      ? `revision ${settled_revision}, the last one that settled`
-      : "nothing: all that was made is deleted";
-  const isMoving = status === "converging";
-  const back = el("input", { type: "radio", name: "then", checked: !isMoving || settled_revision > 0 });
-  const stay = el("input", { type: "radio", name: "then", checked: !back.checked });
-  ask({
-    title: isMoving ? `Cancel the change of ${name}?` : `Take the change of ${name} back?`,
-    body: isMoving
+      ? `revision ${settled_revision}, the last settled revision`
+      : "an empty stack, deleting all resources";
+  const isInProgress = status === "converging";
+  const rollbackOption = el("input", {
+    type: "radio",
+    name: "then",
+    checked: !isInProgress || settled_revision > 0,
+  });
+  const pauseOption = el("input", { type: "radio", name: "then", checked: !rollbackOption.checked });
+  confirmDialog({
+    title: isInProgress ? `Cancel the change to ${name}?` : `Roll back ${name}?`,
+    body: isInProgress
       ? [
-          el("p", {}, "What runs is cancelled where it can be, and else comes to its end. Then the stack"),
-          el("label", { class: "choice" }, back, `goes back to ${to}`),
-          el("label", { class: "choice" }, stay, "stays as it is, paused"),
+          el("p", {}, "Running actions are cancelled if possible; the others will finish. Afterwards:"),
+          el("label", { class: "choice" }, rollbackOption, `Roll back to ${target}`),
+          el("label", { class: "choice" }, pauseOption, "Keep the current state and pause"),
         ]
-      : [el("p", {}, `The stack goes back to ${to}.`)],
-    verb: isMoving ? "Cancel the change" : "Go back",
-    isGrave: settled_revision === 0,
-    // Going back to nothing deletes as much as a deletion does.
-    type: settled_revision === 0 && !isMoving ? name : undefined,
+      : [el("p", {}, `The stack will be rolled back to ${target}.`)],
+    verb: isInProgress ? "Cancel change" : "Roll back",
+    isDestructive: settled_revision === 0,
+    // Without a settled revision, a rollback deletes every resource, so require the same confirmation.
+    type: settled_revision === 0 && !isInProgress ? name : undefined,
     act: async () => {
-      await verb("Cancel", { rollback: back.checked });
-      notice(back.checked ? "It goes back." : "It stays as it is.");
+      await send("Cancel", { rollback: rollbackOption.checked });
+      notice(rollbackOption.checked ? "Rollback started." : "Change cancelled. The stack is paused.");
     },
   });
 }
 
 /**
  * @param {Stack} stack
- * @param {() => Promise<unknown>} act
+ * @param {() => Promise<unknown>} action
  */
-function remove({ name, counts }, act) {
-  ask({
+function confirmDelete({ name, counts }, action) {
+  confirmDialog({
     title: `Delete ${name}?`,
     body: [
       el(
         "p",
         {},
-        `All that it has made is deleted: ${count(counts.total, "resource")}. This can't be taken back once it has happened.`,
+        `This deletes the stack and its ${count(counts.total, "resource")}. Deletion cannot be undone.`,
       ),
     ],
-    verb: "Delete the stack",
-    isGrave: true,
+    verb: "Delete stack",
+    isDestructive: true,
     type: name,
     act: async () => {
-      await act();
-      notice("It is being deleted.");
+      await action();
+      notice("Deletion started.");
     },
   });
 }

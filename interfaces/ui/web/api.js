@@ -1,8 +1,8 @@
-// Calls of the member: messages there and back, and what a refusal says.
+// Client for the member's API, which exposes gRPC methods as newline-delimited JSON.
 
 /** @typedef {import("./types.js").Problem} Problem */
 
-/** gRPC's codes, as far as pages treat them in a way of their own. */
+/** The gRPC status codes that the UI handles specially. */
 export const Code = {
   INVALID: 3,
   NOT_FOUND: 5,
@@ -13,36 +13,39 @@ export const Code = {
   UNKNOWN_CALLER: 16,
 };
 
-/** Asked again, these may end otherwise. */
-const PASSING = [1, 2, 4, 13, Code.UNAVAILABLE];
+/** Status codes of errors that may succeed on retry. */
+const TRANSIENT_CODES = [1, 2, 4, 13, Code.UNAVAILABLE];
 
 const JSON_LINES = "application/x-ndjson";
 
-/** Where the half of a session is kept that only pages of this port can read; the other half is a cookie. */
-export const KEY = "key";
+/**
+ * `localStorage` key for the session key. A session needs both this key, which only this origin can read, and
+ * a cookie.
+ */
+export const SESSION_KEY = "key";
 
-/** @returns {Record<string, string>} headers that show it */
-export const shown = () => {
-  const key = localStorage.getItem(KEY);
+/** @returns {Record<string, string>} headers that carry the session key */
+export const sessionHeaders = () => {
+  const key = localStorage.getItem(SESSION_KEY);
   return key === null ? {} : { "x-anneal-key": key };
 };
 /**
- * What answers say that come from no service.
+ * Maps HTTP errors that did not come from a gRPC service to gRPC status codes.
  * @type {Record<number, number>}
  */
-const REFUSED = { 401: Code.UNKNOWN_CALLER, 403: Code.FORBIDDEN, 413: Code.INVALID };
+const HTTP_STATUS_CODES = { 401: Code.UNKNOWN_CALLER, 403: Code.FORBIDDEN, 413: Code.INVALID };
 
-/** A member that says nothing for so long is as good as gone. */
-export const SILENCE_MS = 10_000;
-/** These take as long as they take. */
-const PATIENT = ["Stacks/Submit", "Stacks/Validate", "Stacks/Check", "Resources/Restart"];
-/** Of these, one answer is enough here: see `picture.js`. */
-const TOLD_AGAIN = ["Stacks/Overview"];
+/** A member that sends no data for this long is considered unreachable. */
+export const IDLE_TIMEOUT_MS = 10_000;
+/** Long-running methods, which have no idle timeout. */
+const LONG_RUNNING = ["Stacks/Submit", "Stacks/Validate", "Stacks/Check", "Resources/Restart"];
+/** Streaming methods of which `call` needs only the first message. See `picture.js`. */
+const FIRST_MESSAGE_ONLY = ["Stacks/Overview"];
 
-/** For so long a change is asked for again whose outcome is not known. */
-const SURE_WITHIN_MS = 20_000;
+/** How long to keep retrying a write whose outcome is unknown. */
+const RETRY_WINDOW_MS = 20_000;
 
-/** Why a call did not give what was asked for. */
+/** A failed API call. */
 export class CallError extends Error {
   /**
    * @param {number} code
@@ -55,57 +58,57 @@ export class CallError extends Error {
     this.reason = detail?.reason ?? "";
     this.problems = detail?.problems ?? [];
     this.revision = detail?.revision ?? 0;
-    this.isPassing = PASSING.includes(code) && (code === Code.UNAVAILABLE || !this.reason);
+    this.isTransient = TRANSIENT_CODES.includes(code) && (code === Code.UNAVAILABLE || !this.reason);
   }
 }
 
-/** What the clock of this machine is behind the member's, in milliseconds. */
-let behind = 0;
+/** The member's clock minus the local clock, in milliseconds. */
+let clockOffsetMs = 0;
 
-/** Now, as the member has it. */
-export const now = () => Date.now() + behind;
+/** Returns the current time according to the member's clock. */
+export const now = () => Date.now() + clockOffsetMs;
 
 /**
- * What a member answers, one by one.
+ * Calls a method and yields each response message.
  * @param {string} method such as `Stacks/Show`
  * @param {object[]} requests
  * @param {AbortSignal} [signal]
- * @param {number} [silence] the longest that may pass without a word, in milliseconds; 0: any time
+ * @param {number} [idleTimeoutMs] idle timeout in milliseconds; 0 disables the timeout
  * @returns {AsyncGenerator<any, void, void>}
  */
-export async function* stream(method, requests, signal, silence = 0) {
-  const ends = new AbortController();
-  const end = () => ends.abort();
+export async function* stream(method, requests, signal, idleTimeoutMs = 0) {
+  const controller = new AbortController();
+  const end = () => controller.abort();
   signal?.addEventListener("abort", end, { once: true });
   if (signal?.aborted) end();
   let timer = 0;
-  let isSilent = false;
-  const listen = () => {
+  let timedOut = false;
+  const resetIdleTimer = () => {
     clearTimeout(timer);
-    if (silence > 0) timer = window.setTimeout(() => ((isSilent = true), end()), silence);
+    if (idleTimeoutMs > 0) timer = window.setTimeout(() => ((timedOut = true), end()), idleTimeoutMs);
   };
   /** @param {unknown} error */
-  const lost = (error) => {
+  const toCallError = (error) => {
     if (signal?.aborted) return error;
-    const within = isSilent ? ` within ${silence / 1000} s` : "";
-    return new CallError(Code.UNAVAILABLE, `no answer from ${location.host}${within}`);
+    const within = timedOut ? ` within ${idleTimeoutMs / 1000} s` : "";
+    return new CallError(Code.UNAVAILABLE, `no response from ${location.host}${within}`);
   };
   try {
-    listen();
-    const answer = await ask(method, requests, ends.signal).catch((error) => {
-      throw error instanceof CallError ? error : lost(error);
+    resetIdleTimer();
+    const response = await post(method, requests, controller.signal).catch((error) => {
+      throw error instanceof CallError ? error : toCallError(error);
     });
-    const reader = answer.getReader();
+    const reader = response.getReader();
     const decoder = new TextDecoder();
-    let rest = "";
+    let partialLine = "";
     for (;;) {
       const { done, value } = await reader.read().catch((error) => {
-        throw lost(error);
+        throw toCallError(error);
       });
-      if (done) throw new CallError(Code.UNAVAILABLE, "the answer was cut off");
-      listen();
-      const lines = (rest + decoder.decode(value, { stream: true })).split("\n");
-      rest = lines.pop() ?? "";
+      if (done) throw new CallError(Code.UNAVAILABLE, "the response was truncated");
+      resetIdleTimer();
+      const lines = (partialLine + decoder.decode(value, { stream: true })).split("\n");
+      partialLine = lines.pop() ?? "";
       for (const line of lines) {
         const { message, end } = JSON.parse(line);
         if (message) yield message;
@@ -125,56 +128,65 @@ export async function* stream(method, requests, signal, silence = 0) {
  * @param {object[]} requests
  * @param {AbortSignal} signal
  */
-async function ask(method, requests, signal) {
+async function post(method, requests, signal) {
   const body = requests.map((request) => JSON.stringify(request)).join("\n");
-  const headers = { "content-type": JSON_LINES, ...shown() };
-  const answer = await fetch(`/ui/call/anneal.v1.${method}`, { method: "POST", headers, body, signal });
-  const date = Date.parse(answer.headers.get("date") ?? "");
-  // The header has whole seconds.
-  if (Math.abs(date - now()) > 2000) behind = date - Date.now();
-  if (answer.body && answer.headers.get("content-type")?.startsWith(JSON_LINES)) return answer.body;
-  const text = (await answer.text()).trim().slice(0, 500) || `the member answered with ${answer.status}`;
-  throw new CallError(REFUSED[answer.status] ?? Code.UNAVAILABLE, text);
+  const headers = { "content-type": JSON_LINES, ...sessionHeaders() };
+  const response = await fetch(`/ui/call/anneal.v1.${method}`, { method: "POST", headers, body, signal });
+  const date = Date.parse(response.headers.get("date") ?? "");
+  // The `Date` header has a resolution of one second, so ignore small offsets.
+  if (Math.abs(date - now()) > 2000) clockOffsetMs = date - Date.now();
+  if (response.body && response.headers.get("content-type")?.startsWith(JSON_LINES)) return response.body;
+  const text = (await response.text()).trim().slice(0, 500) || `the member returned HTTP ${response.status}`;
+  throw new CallError(HTTP_STATUS_CODES[response.status] ?? Code.UNAVAILABLE, text);
 }
 
 /**
- * The one message that is the answer.
+ * Calls a method and returns a single response message.
  * @param {string} method
  * @param {object | object[]} request
  * @param {AbortSignal} [signal]
  * @returns {Promise<any>}
  */
 export async function call(method, request, signal) {
-  const silence = PATIENT.includes(method) ? 0 : SILENCE_MS;
-  let answer;
-  for await (const message of stream(method, Array.isArray(request) ? request : [request], signal, silence)) {
-    answer = message;
-    if (TOLD_AGAIN.includes(method)) break;
+  const idleTimeoutMs = LONG_RUNNING.includes(method) ? 0 : IDLE_TIMEOUT_MS;
+  let response;
+  for await (const message of stream(
+    method,
+    Array.isArray(request) ? request : [request],
+    signal,
+    idleTimeoutMs,
+  )) {
+    response = message;
+    if (FIRST_MESSAGE_ONLY.includes(method)) break;
   }
-  if (answer === undefined) throw new CallError(Code.UNAVAILABLE, "the answer was empty");
-  return answer;
+  if (response === undefined) throw new CallError(Code.UNAVAILABLE, "the response was empty");
+  return response;
 }
 
 /**
- * A change: asked for again under the same id as long as nobody knows what became of it.
+ * Sends a write request. Transient errors are retried with the same request ID, so the write is applied at
+ * most once.
  * @param {string} method
  * @param {(request_id: string) => object | object[]} request
  * @returns {Promise<any>}
  */
-export async function change(method, request) {
-  const asked = request(requestId());
-  const until = Date.now() + SURE_WITHIN_MS;
-  for (let pause = 200; ; pause = Math.min(2 * pause, 2000)) {
+export async function mutate(method, request) {
+  const payload = request(requestId());
+  const deadline = Date.now() + RETRY_WINDOW_MS;
+  for (let backoffMs = 200; ; backoffMs = Math.min(2 * backoffMs, 2000)) {
     try {
-      return await call(method, asked);
+      return await call(method, payload);
     } catch (error) {
-      if (!(error instanceof CallError && error.isPassing) || Date.now() + pause > until) throw error;
+      if (!(error instanceof CallError && error.isTransient) || Date.now() + backoffMs > deadline)
+        throw error;
     }
-    await new Promise((done) => setTimeout(done, pause));
+    await new Promise((done) => setTimeout(done, backoffMs));
   }
 }
 
-/** A UUIDv7: the cluster knows by its time whether it can still remember it. */
+/**
+ * Generates a UUIDv7. The cluster uses the timestamp to check that the ID is within its deduplication window.
+ */
 function requestId() {
   const bytes = crypto.getRandomValues(new Uint8Array(16));
   let ms = now();
@@ -189,4 +201,4 @@ function requestId() {
 }
 
 /** @param {unknown} error */
-export const wordsOf = (error) => (error instanceof Error ? error.message : String(error));
+export const errorMessage = (error) => (error instanceof Error ? error.message : String(error));

@@ -1,17 +1,17 @@
-// A change of a stack, from the template to the plan that somebody approves.
+// The form for creating or updating a stack: edit the template, preview the plan, and apply it.
 
-import { change, CallError, call, stream, wordsOf } from "./api.js";
+import { mutate, CallError, call, stream, errorMessage } from "./api.js";
 import { documents } from "./documents.js";
-import { el, put } from "./dom.js";
-import { insist } from "./live.js";
-import { notice, patiently } from "./notice.js";
-import { declaredIn, parameterFields } from "./parameters.js";
-import { planned } from "./plan.js";
+import { el, render } from "./dom.js";
+import { retry } from "./live.js";
+import { notice, withProgressNotice } from "./notice.js";
+import { declaredParameters, parameterFields } from "./parameters.js";
+import { renderPlan } from "./plan.js";
 import { problemList } from "./problems.js";
-import { declared } from "./revisions.js";
-import { go, toStack } from "./route.js";
-import { author, may, ownNamespaces } from "./session.js";
-import { submission, wholeText } from "./submission.js";
+import { fetchExport } from "./revisions.js";
+import { navigate, toStack } from "./route.js";
+import { author, hasRole, ownNamespaces } from "./session.js";
+import { submission, downloadText } from "./submission.js";
 import { parse } from "./words.js";
 
 /** @typedef {import("./types.js").PreviewSummary} PreviewSummary */
@@ -20,21 +20,21 @@ import { parse } from "./words.js";
 /** @typedef {import("./types.js").Stack} Stack */
 /** @typedef {{namespace: string, name: string}} Ref */
 
-/** After the last key. */
-const PAUSE_MS = 700;
-/** Of a larger stack one writes down only what is to change. */
-const LARGE = 3000;
-/** Changes of a plan that are kept to be shown. */
-const SHOWN = 2000;
+/** Delay between the last keystroke and validation. */
+const DEBOUNCE_MS = 700;
+/** Stacks with more resources than this open in patch mode. */
+const LARGE_STACK_RESOURCES = 3000;
+/** Maximum number of planned changes to keep for display. */
+const MAX_PLAN_ITEMS = 2000;
 
 /**
- * What was written and not submitted, for whoever only had a look at something else.
+ * Unsubmitted drafts, preserved while the user visits other pages.
  * @type {Map<string, import("./documents.js").Document[]>}
  */
 const drafts = new Map();
 addEventListener("beforeunload", (event) => drafts.size > 0 && event.preventDefault());
 
-const FIRST = `heat_template_version: 2021-04-16
+const STARTER_TEMPLATE = `heat_template_version: 2021-04-16
 
 resources:
   hello:
@@ -42,9 +42,9 @@ resources:
     properties:
       value: world
 `;
-const PATCH = `# What is named here is set as it stands here; everything else stays as it is.
+const STARTER_PATCH = `# Resources to add or redefine. Resources that are not listed stay unchanged.
 resources: {}
-# Names of resources that go:
+# Names of resources to delete:
 remove: []
 `;
 
@@ -53,13 +53,13 @@ remove: []
  * @returns {import("./stack.js").StackView}
  */
 export function changeView({ ref, signal }) {
-  if (!may("operator", ref.namespace))
-    return { element: el("p", { class: "empty" }, "Only an operator can change this stack.") };
+  if (!hasRole("operator", ref.namespace))
+    return { element: el("p", { class: "empty" }, "Editing this stack requires the operator role.") };
   return { element: form(ref, signal) };
 }
 
 /**
- * The page of a new stack.
+ * Renders the "New stack" page.
  * @param {AbortSignal} signal
  */
 export function changePage(signal) {
@@ -73,7 +73,8 @@ export function changePage(signal) {
 }
 
 /**
- * Gives what would be created its properties. Only a preview in full has them, which can't be the plan: it counts groups as resources.
+ * Adds property values to the planned creations. Only an `in_full` preview includes the values, and that
+ * preview cannot serve as the plan because it counts groups as resources.
  * @param {PreviewResource[]} items
  * @param {object[]} messages
  * @param {AbortSignal} signal
@@ -96,28 +97,28 @@ async function addValues(items, messages, signal) {
 }
 
 /**
- * @param {Ref | null} old the stack, if there is one already
+ * @param {Ref | null} existing the stack to update, or `null` to create a stack
  * @param {AbortSignal} signal
  */
-function form(old, signal) {
+function form(existing, signal) {
   let isPatch = false;
   let timer = 0;
-  /** Counts the times that texts were put into the editor: only the last of them counts. */
+  /** Incremented on each load into the editor, so that only the latest load takes effect. */
   let loads = 0;
-  /** Counts the edits: an answer about an earlier text says nothing any more. */
+  /** Incremented on each edit, so that responses for an older version are ignored. */
   let edits = 0;
   /** @type {{summary: PreviewSummary, messages: (request_id: string) => object[]} | null} */
   let plan = null;
 
-  const namespace = ownNamespaces()?.find((it) => may("operator", it)) ?? "default";
-  const inNamespace = el("input", {
+  const namespace = ownNamespaces()?.find((it) => hasRole("operator", it)) ?? "default";
+  const namespaceInput = el("input", {
     id: "namespace",
     type: "text",
     autocomplete: "off",
     spellcheck: "false",
     input: edited,
   });
-  const called = el("input", {
+  const nameInput = el("input", {
     id: "name",
     type: "text",
     autocomplete: "off",
@@ -125,28 +126,32 @@ function form(old, signal) {
     required: true,
     input: edited,
   });
-  inNamespace.value = old?.namespace ?? namespace;
-  called.value = old?.name ?? "";
+  namespaceInput.value = existing?.namespace ?? namespace;
+  nameInput.value = existing?.name ?? "";
   const texts = documents(edited);
   const fields = parameterFields(edited);
   const failure = el(
     "select",
     { id: "failure", change: edited },
     ...[
-      ["", old ? "As it is now" : "Go on with the others"],
-      ["ON_FAILURE_CONTINUE", old ? "Go on with the others" : ""],
-      ["ON_FAILURE_HALT", "Start nothing new"],
-      ["ON_FAILURE_ROLLBACK", "Go back to the last settled revision"],
+      ["", existing ? "Keep the current setting" : "Continue with other resources"],
+      ["ON_FAILURE_CONTINUE", existing ? "Continue with other resources" : ""],
+      ["ON_FAILURE_HALT", "Halt: start no new actions"],
+      ["ON_FAILURE_ROLLBACK", "Roll back to the last settled revision"],
     ]
       .filter(([, text]) => text)
       .map(([value, text]) => el("option", { value }, text)),
   );
   const problems = el("div", { class: "found", role: "status" });
-  const preview = el("button", { type: "button", class: "main", disabled: true, click: show }, "Preview");
+  const preview = el(
+    "button",
+    { type: "button", class: "main", disabled: true, click: runPreview },
+    "Preview",
+  );
   const result = el("section", { class: "plan", "aria-label": "Plan", tabindex: "-1" });
 
   /**
-   * What goes over the wire.
+   * Builds the submission header and documents from the form.
    * @param {string} request_id
    */
   function messages(request_id) {
@@ -154,59 +159,59 @@ function form(old, signal) {
     const header = {
       request_id,
       by: author(),
-      namespace: inNamespace.value.trim(),
-      name: called.value.trim(),
-      verb: isPatch ? "VERB_PATCH" : old ? "VERB_UPDATE" : "VERB_CREATE",
+      namespace: namespaceInput.value.trim(),
+      name: nameInput.value.trim(),
+      verb: isPatch ? "VERB_PATCH" : existing ? "VERB_UPDATE" : "VERB_CREATE",
       parameters,
-      ...(old && !isPatch ? { keep_absent: true, clear_parameters } : {}),
+      ...(existing && !isPatch ? { keep_absent: true, clear_parameters } : {}),
       ...(failure.value ? { options: { on_failure: failure.value } } : {}),
     };
-    return { header, texts: texts.texts(!old) };
+    return { header, texts: texts.texts(!existing) };
   }
 
-  /** What was shown is no longer what would be done. */
+  /** Saves the draft and invalidates the displayed plan. */
   function edited() {
     if (texts.all().length === 0) return;
-    drafts.set(keyOf(), texts.all());
-    look();
+    drafts.set(draftKey(), texts.all());
+    scheduleValidation();
   }
 
-  function forgetPlan() {
+  function clearPlan() {
     plan = null;
     edits++;
-    put(result);
+    render(result);
     clearTimeout(timer);
   }
 
-  function look() {
-    forgetPlan();
-    timer = window.setTimeout(validate, PAUSE_MS);
-    if (!isPatch) fields.set(declaredIn(texts.template()));
+  function scheduleValidation() {
+    clearPlan();
+    timer = window.setTimeout(validate, DEBOUNCE_MS);
+    if (!isPatch) fields.set(declaredParameters(texts.template()));
   }
 
   async function validate() {
-    // A patch means nothing without its stack: a preview tells what is wrong with it.
+    // A patch cannot be validated on its own. Its errors are reported by the preview.
     if (isPatch || signal.aborted) return;
-    const mine = edits;
+    const generation = edits;
     try {
-      const found = await problemsNow();
-      if (mine === edits) tell(found);
+      const diagnostics = await fetchProblems();
+      if (generation === edits) showProblems(diagnostics);
     } catch (error) {
-      // What was said of an earlier text must not stand for this one.
-      if (mine !== edits) return;
+      // Replace the diagnostics of the previous version, which no longer apply.
+      if (generation !== edits) return;
       texts.mark([]);
-      put(problems, el("p", { class: "problem" }, wordsOf(error)));
+      render(problems, el("p", { class: "problem" }, errorMessage(error)));
     }
   }
 
   /** @returns {Promise<Problem[]>} */
-  async function problemsNow() {
-    const { header, texts: given } = messages("");
-    const asked = submission({ ...header, name: header.name || "new" }, given);
-    if (!old) return (await call("Stacks/Validate", asked, signal)).problems;
-    // Only a preview knows the parameters and environments that the stack has already.
+  async function fetchProblems() {
+    const { header, texts: sources } = messages("");
+    const request = submission({ ...header, name: header.name || "new" }, sources);
+    if (!existing) return (await call("Stacks/Validate", request, signal)).problems;
+    // Validate with a preview, which includes the stack's stored parameters and environments.
     try {
-      for await (const { summary } of stream("Stacks/Preview", asked, signal)) return summary.warnings;
+      for await (const { summary } of stream("Stacks/Preview", request, signal)) return summary.warnings;
       return [];
     } catch (error) {
       if (error instanceof CallError && error.problems.length > 0) return error.problems;
@@ -214,50 +219,51 @@ function form(old, signal) {
     }
   }
 
-  /** @param {Problem[]} found */
-  function tell(found) {
-    texts.mark(found);
-    put(problems, problemList(found, texts));
+  /** @param {Problem[]} diagnostics */
+  function showProblems(diagnostics) {
+    texts.mark(diagnostics);
+    render(problems, problemList(diagnostics, texts));
   }
 
-  async function show() {
+  async function runPreview() {
     clearTimeout(timer);
-    if (!called.value.trim()) return void called.reportValidity();
+    if (!nameInput.value.trim()) return void nameInput.reportValidity();
     preview.disabled = true;
-    put(result, el("p", { class: "hint" }, "Looking what would change"));
-    const mine = edits;
-    const { header, texts: given } = messages("");
+    render(result, el("p", { class: "hint" }, "Planning…"));
+    const generation = edits;
+    const { header, texts: sources } = messages("");
     /** @type {PreviewSummary | null} */
     let summary = null;
     /** @type {PreviewResource[]} */
     const items = [];
     try {
-      for await (const { summary: told, resource } of stream(
+      for await (const { summary: receivedSummary, resource } of stream(
         "Stacks/Preview",
-        submission(header, given),
+        submission(header, sources),
         signal,
       )) {
-        if (told) summary = told;
-        if (resource && resource.action !== "unchanged" && items.length < SHOWN) items.push(resource);
+        if (receivedSummary) summary = receivedSummary;
+        if (resource && resource.action !== "unchanged" && items.length < MAX_PLAN_ITEMS)
+          items.push(resource);
       }
       if (!summary) return;
       const all = summary.create + summary.update + summary.replace + summary.delete + summary.unchanged;
-      if (summary.create > 0 && all <= LARGE && !isPatch)
-        await addValues(items, submission({ ...header, in_full: true }, given), signal);
-      if (mine !== edits) return;
+      if (summary.create > 0 && all <= LARGE_STACK_RESOURCES && !isPatch)
+        await addValues(items, submission({ ...header, in_full: true }, sources), signal);
+      if (generation !== edits) return;
       const { plan_id, base_revision } = summary;
       plan = {
         summary,
         messages: (request_id) =>
-          submission({ ...header, request_id, plan_id, ...(old ? { base_revision } : {}) }, given),
+          submission({ ...header, request_id, plan_id, ...(existing ? { base_revision } : {}) }, sources),
       };
-      tell(summary.warnings);
-      put(result, ...planned(summary, items, !old, submit));
+      showProblems(summary.warnings);
+      render(result, ...renderPlan(summary, items, !existing, submit));
       result.focus();
     } catch (error) {
-      if (mine !== edits) return;
-      put(result);
-      refused(error);
+      if (generation !== edits) return;
+      render(result);
+      showError(error);
     } finally {
       preview.disabled = texts.all().length === 0;
       if (document.activeElement === document.body) preview.focus({ preventScroll: true });
@@ -265,10 +271,10 @@ function form(old, signal) {
   }
 
   /** @param {unknown} error */
-  function refused(error) {
+  function showError(error) {
     if (signal.aborted) return;
-    if (error instanceof CallError && error.problems.length > 0) tell(error.problems);
-    else put(problems, el("p", { class: "problem", role: "alert" }, wordsOf(error)));
+    if (error instanceof CallError && error.problems.length > 0) showProblems(error.problems);
+    else render(problems, el("p", { class: "problem", role: "alert" }, errorMessage(error)));
     problems.scrollIntoView({ block: "nearest" });
   }
 
@@ -276,108 +282,112 @@ function form(old, signal) {
     if (!plan) return;
     const { messages } = plan;
     plan = null;
-    const [key, stack] = [keyOf(), { namespace: inNamespace.value.trim(), name: called.value.trim() }];
+    const [key, stack] = [
+      draftKey(),
+      { namespace: namespaceInput.value.trim(), name: nameInput.value.trim() },
+    ];
     try {
-      const { changed } = await patiently(change("Stacks/Submit", messages));
+      const { changed } = await withProgressNotice(mutate("Stacks/Submit", messages));
       drafts.delete(key);
-      notice(changed ? "It is declared, and being made so." : "Nothing had to change.");
-      // Whoever has gone to another page meanwhile stays there.
-      if (!signal.aborted) go(toStack(stack));
+      notice(changed ? "Plan submitted. Applying changes." : "No changes.");
+      // Do not redirect a user who has already navigated away.
+      if (!signal.aborted) navigate(toStack(stack));
     } catch (error) {
-      if (signal.aborted) return notice(`${stack.name}: ${wordsOf(error)}`, true);
+      if (signal.aborted) return notice(`${stack.name}: ${errorMessage(error)}`, true);
       const isStale = error instanceof CallError && ["plan_stale", "base_moved"].includes(error.reason);
-      if (isStale) await show();
-      else forgetPlan();
-      refused(error);
+      if (isStale) await runPreview();
+      else clearPlan();
+      showError(error);
     }
   }
 
-  /** @param {boolean} to */
-  function setPatch(to) {
-    isPatch = to;
-    patch.setAttribute("aria-pressed", String(to));
-    whole.setAttribute("aria-pressed", String(!to));
-    fields.element.hidden = to;
-    put(problems);
-    forgetPlan();
-    load().catch(refused);
+  /** @param {boolean} enabled */
+  function setPatch(enabled) {
+    isPatch = enabled;
+    patch.setAttribute("aria-pressed", String(enabled));
+    fullTemplateButton.setAttribute("aria-pressed", String(!enabled));
+    fields.element.hidden = enabled;
+    render(problems);
+    clearPlan();
+    load().catch(showError);
   }
-  const whole = el(
+  const fullTemplateButton = el(
     "button",
     { type: "button", "aria-pressed": "true", click: () => setPatch(false) },
-    "Whole template",
+    "Full template",
   );
   const patch = el(
     "button",
     { type: "button", "aria-pressed": "false", click: () => setPatch(true) },
-    "Only a part",
+    "Patch",
   );
 
-  /** Where what somebody has begun to write is kept. */
-  const keyOf = () => (old ? `${old.namespace}/${old.name}${isPatch ? " in part" : ""}` : "");
+  /** Returns the key of this form's entry in `drafts`. */
+  const draftKey = () => (existing ? `${existing.namespace}/${existing.name}${isPatch ? " patch" : ""}` : "");
 
   async function load() {
-    const mine = ++loads;
-    const draft = drafts.get(keyOf());
-    // A patch that stayed in the editor meanwhile would be taken for the whole template.
+    const generation = ++loads;
+    const draft = drafts.get(draftKey());
+    // Clear the editor first, or a leftover patch could be submitted as the full template.
     texts.clear();
     preview.disabled = true;
-    if (old && !isPatch) {
+    if (existing && !isPatch) {
       const [stack, template, exported] = await Promise.all([
-        call("Stacks/Show", old, signal),
-        draft ? "" : wholeText("Stacks/Template", old, signal),
-        draft ? null : declared(old, 0, signal),
+        call("Stacks/Show", existing, signal),
+        draft ? "" : downloadText("Stacks/Template", existing, signal),
+        draft ? null : fetchExport(existing, 0, signal),
       ]);
-      if (mine !== loads) return;
+      if (generation !== loads) return;
       if (draft) texts.restore(draft);
       else texts.set("template", template, exported?.files ?? {}, false);
-      fields.set(declaredIn(texts.template()), stack.parameters);
+      fields.set(declaredParameters(texts.template()), stack.parameters);
     } else if (draft) texts.restore(draft);
-    else texts.set(isPatch ? "patch.yaml" : "stack.yaml", isPatch ? PATCH : FIRST, {}, true);
+    else
+      texts.set(isPatch ? "patch.yaml" : "stack.yaml", isPatch ? STARTER_PATCH : STARTER_TEMPLATE, {}, true);
     preview.disabled = false;
-    if (!old) return look();
-    put(
+    if (!existing) return scheduleValidation();
+    render(
       problems,
       draft
         ? el(
             "p",
             { class: "hint" },
-            "This is what you had begun to write. ",
-            el("button", { type: "button", class: "link", click: discard }, "Discard it"),
+            "Restored your unsubmitted draft. ",
+            el("button", { type: "button", class: "link", click: discard }, "Discard draft"),
           )
         : null,
     );
   }
 
   function discard() {
-    drafts.delete(keyOf());
+    drafts.delete(draftKey());
     fields.clear();
-    forgetPlan();
-    load().catch(refused);
+    clearPlan();
+    load().catch(showError);
   }
 
-  async function begin() {
-    const stack = old ? /** @type {Stack} */ (await call("Stacks/Show", old, signal)) : null;
-    // Somebody may have chosen already.
-    if (loads === 0) setPatch((stack?.counts.total ?? 0) > LARGE);
+  async function initialize() {
+    const stack = existing ? /** @type {Stack} */ (await call("Stacks/Show", existing, signal)) : null;
+    // The user may have selected a mode while the request was in flight.
+    if (loads === 0) setPatch((stack?.counts.total ?? 0) > LARGE_STACK_RESOURCES);
   }
-  insist(signal, begin).catch(refused);
+  retry(signal, initialize).catch(showError);
 
   return el(
     "div",
     { class: "change" },
-    old
-      ? el("div", { class: "choices", role: "group", "aria-label": "What you write" }, whole, patch)
+    existing
+      ? el("div", { class: "choices", role: "group", "aria-label": "Edit mode" }, fullTemplateButton, patch)
       : el(
           "div",
           { class: "fields" },
-          el("div", { class: "field" }, el("label", { for: "name" }, "Name"), called),
-          el("div", { class: "field" }, el("label", { for: "namespace" }, "Namespace"), inNamespace),
+          el("div", { class: "field" }, el("label", { for: "name" }, "Name"), nameInput),
+          el("div", { class: "field" }, el("label", { for: "namespace" }, "Namespace"), namespaceInput),
         ),
     texts.element,
     problems,
     fields.element,
-    el("div", { class: "field" }, el("label", { for: "failure" }, "If something fails"), failure),
+    el("div", { class: "field" }, el("label", { for: "failure" }, "On failure"), failure),
     el("div", { class: "buttons" }, preview),
     result,
   );

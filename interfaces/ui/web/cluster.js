@@ -1,15 +1,15 @@
-// The cluster: what is wrong, who is in it, what each carries, and who asked for what.
+// The cluster page: health, alarms, members, engines, throughput and the audit log.
 
-import { call, change } from "./api.js";
+import { call, mutate } from "./api.js";
 import { audit } from "./audit.js";
-import { ask } from "./dialog.js";
-import { el, put } from "./dom.js";
-import { repeat } from "./live.js";
-import { perform, refusal } from "./notice.js";
-import { sign } from "./phases.js";
+import { confirmDialog } from "./dialog.js";
+import { el, render } from "./dom.js";
+import { poll } from "./live.js";
+import { perform, errorView } from "./notice.js";
+import { icon } from "./phases.js";
 import { rates } from "./rates.js";
-import { may } from "./session.js";
-import { count, number, plain, time } from "./words.js";
+import { hasRole } from "./session.js";
+import { count, number, displayLabel, time } from "./words.js";
 
 /** @typedef {import("./types.js").ClusterStatus} ClusterStatus */
 /** @typedef {import("./types.js").Member} Member */
@@ -17,22 +17,22 @@ import { count, number, plain, time } from "./words.js";
 /** @typedef {import("./types.js").Alarm} Alarm */
 /** @typedef {import("./rates.js").Activity} Activity */
 
-const PAUSE_MS = 2000;
-/** Entries that a member may be behind while it works as it should. */
-const LAG = 1000;
-/** The member tells what it knows itself: this page is needed most when there is no leader to ask. */
+const POLL_INTERVAL_MS = 2000;
+/** Maximum replication lag of a healthy member, in log entries. */
+const MAX_HEALTHY_LAG = 1000;
+/** Read the member's local state, so that the page still works when the cluster has no leader. */
 const LOCAL = { local: true };
 
 /** @param {AbortSignal} signal */
 export function clusterPage(signal) {
   const head = el("div", { class: "cluster-head" }, el("h1", { tabindex: "-1" }, "Cluster"));
-  const now = el("div", {}, el("p", { class: "hint" }, "Loading"));
-  const work = el("section", { class: "panel", "aria-labelledby": "work" });
-  const asked = audit(signal);
-  const element = el("div", { class: "page" }, head, now, work, asked.element);
+  const overview = el("div", {}, el("p", { class: "hint" }, "Loading"));
+  const throughput = el("section", { class: "panel", "aria-labelledby": "work" });
+  const auditLog = audit(signal);
+  const element = el("div", { class: "page" }, head, overview, throughput, auditLog.element);
   let index = 0;
 
-  repeat(signal, async () => {
+  poll(signal, async () => {
     const [status, { members }, { engines }, activity] =
       /** @type {[ClusterStatus, {members: Member[]}, {engines: Engine[]}, Activity]} */ (
         await Promise.all([
@@ -42,21 +42,21 @@ export function clusterPage(signal) {
           call("Cluster/Activity", LOCAL, signal),
         ])
       );
-    put(
-      now,
+    render(
+      overview,
       ...summary(status, members),
       alarms(status.alarms),
       el("div", { class: "beside" }, memberTable(status, members), engineTable(engines)),
     );
-    put(work, el("h2", { id: "work" }, "Work"), ...rates(activity));
+    render(throughput, el("h2", { id: "work" }, "Throughput"), ...rates(activity));
     index = status.last_log_index;
-    return PAUSE_MS;
-  }).catch((error) => put(now, refusal(error)));
-  // This needs a leader, and must not hold up the rest.
-  repeat(signal, async () => {
-    await asked.refresh(index);
-    return PAUSE_MS;
-  }).catch((error) => put(asked.element, refusal(error)));
+    return POLL_INTERVAL_MS;
+  }).catch((error) => render(overview, errorView(error)));
+  // The audit log needs a leader, so poll it separately to avoid blocking the rest of the page.
+  poll(signal, async () => {
+    await auditLog.refresh(index);
+    return POLL_INTERVAL_MS;
+  }).catch((error) => render(auditLog.element, errorView(error)));
   return { title: "Cluster", element };
 }
 
@@ -64,10 +64,10 @@ export function clusterPage(signal) {
  * @param {string} text
  * @param {string} method
  * @param {(request_id: string) => object} request
- * @param {string} done
+ * @param {string} successMessage
  */
-function doing(text, method, request, done) {
-  const click = () => perform(() => change(method, request), done);
+function actionButton(text, method, request, successMessage) {
+  const click = () => perform(() => mutate(method, request), successMessage);
   return el("button", { type: "button", "data-key": text, click }, text);
 }
 
@@ -76,39 +76,39 @@ function doing(text, method, request, done) {
  * @param {Member[]} members
  */
 function summary(status, members) {
-  const away = members.filter((it) => !it.reachable).length;
-  const isWell = status.healthy && away === 0 && status.alarms.length === 0 && !status.paused;
-  const troubles = [
-    away > 0 ? `${count(away, "member")} can't be reached` : "",
+  const unreachable = members.filter((it) => !it.reachable).length;
+  const isHealthy = status.healthy && unreachable === 0 && status.alarms.length === 0 && !status.paused;
+  const problems = [
+    unreachable > 0 ? `${count(unreachable, "member")} unreachable` : "",
     status.alarms.length > 0 ? count(status.alarms.length, "alarm") : "",
-    status.healthy ? "" : "this member has not caught up yet",
+    status.healthy ? "" : "this member is still catching up",
   ].filter(Boolean);
-  // A leader that has lost its quorum may not know yet.
+  // A leader may not have noticed yet that it has lost its quorum.
   const voters = members.filter((it) => it.reachable && it.role !== "learner").length;
-  const isLed = status.leader !== 0 && 2 * voters > status.voters;
-  const words = isLed
-    ? troubles.join(", ") || (status.paused ? "Paused" : "All is well")
-    : "No leader is known: nothing can be changed until more than half of the voters have chosen one";
+  const hasLeader = status.leader !== 0 && 2 * voters > status.voters;
+  const headline = hasLeader
+    ? problems.join(", ") || (status.paused ? "Paused" : "Healthy")
+    : "No leader: changes are unavailable until a majority of voters elects a leader";
   const pause = () =>
-    ask({
-      title: "Pause the whole cluster?",
+    confirmDialog({
+      title: "Pause the cluster?",
       body: [
         el(
           "p",
           {},
-          "Nothing is made, changed or deleted any more, in no stack, until somebody resumes it. What runs comes to its end.",
+          "No resources will be created, updated or deleted in any stack until the cluster is resumed. Running actions will finish.",
         ),
       ],
-      verb: "Pause the cluster",
-      isGrave: true,
-      act: async () => void (await change("Cluster/Pause", (request_id) => ({ request_id }))),
+      verb: "Pause cluster",
+      isDestructive: true,
+      act: async () => void (await mutate("Cluster/Pause", (request_id) => ({ request_id }))),
     });
   return [
     el(
       "div",
       { class: "title" },
-      el("p", { class: "big" }, sign(isWell ? "settled" : isLed ? "on_hold" : "failed"), words),
-      may("admin")
+      el("p", { class: "big" }, icon(isHealthy ? "settled" : hasLeader ? "on_hold" : "failed"), headline),
+      hasRole("admin")
         ? el(
             "div",
             { class: "buttons" },
@@ -120,9 +120,9 @@ function summary(status, members) {
       ? el(
           "div",
           { class: "whole" },
-          "The cluster is paused: nothing is made, changed or deleted, in no stack. ",
-          may("admin")
-            ? doing("Resume", "Cluster/Resume", (request_id) => ({ request_id }), "The cluster goes on.")
+          "The cluster is paused. No resources are being created, updated or deleted. ",
+          hasRole("admin")
+            ? actionButton("Resume", "Cluster/Resume", (request_id) => ({ request_id }), "Cluster resumed.")
             : null,
         )
       : null,
@@ -133,9 +133,9 @@ function summary(status, members) {
         count(status.stacks, "stack"),
         count(status.resources, "resource"),
         `${number(status.in_flight)} in flight`,
-        `release ${status.version}`,
+        `version ${status.version}`,
         `feature level ${status.feature_level}`,
-        `answered by member ${status.answered_by}`,
+        `served by member ${status.answered_by}`,
       ].join(" · "),
     ),
   ];
@@ -145,11 +145,11 @@ function summary(status, members) {
 function alarms(all) {
   if (all.length === 0) return null;
   const clear = (/** @type {Alarm} */ it) =>
-    doing(
-      "Seen",
+    actionButton(
+      "Clear",
       "Cluster/ClearAlarm",
       () => ({ name: it.name, member: it.member }),
-      "If it still stands, it comes back.",
+      "Alarm cleared. It will be raised again if the condition persists.",
     );
   return el(
     "ul",
@@ -158,16 +158,16 @@ function alarms(all) {
       el(
         "li",
         { "data-key": `${it.member} ${it.name}` },
-        sign("failed"),
+        icon("failed"),
         el(
           "div",
           {},
-          el("strong", {}, plain(it.name)),
+          el("strong", {}, displayLabel(it.name)),
           ` on member ${it.member}, since `,
           time(it.since_ms),
           el("p", {}, it.text),
         ),
-        may("admin") ? clear(it) : null,
+        hasRole("admin") ? clear(it) : null,
       ),
     ),
   );
@@ -175,11 +175,11 @@ function alarms(all) {
 
 /**
  * @param {string} title
- * @param {string[]} heads
+ * @param {string[]} headers
  * @param {HTMLElement[]} rows
  */
-function table(title, heads, rows) {
-  const head = el("thead", {}, el("tr", {}, ...heads.map((it) => el("th", { scope: "col" }, it))));
+function table(title, headers, rows) {
+  const head = el("thead", {}, el("tr", {}, ...headers.map((it) => el("th", { scope: "col" }, it))));
   return el(
     "section",
     { class: "panel" },
@@ -207,22 +207,22 @@ function memberTable(status, members) {
       el(
         "th",
         { scope: "row" },
-        sign(!it.reachable ? "failed" : lag > LAG ? "on_hold" : "settled"),
+        icon(!it.reachable ? "failed" : lag > MAX_HEALTHY_LAG ? "on_hold" : "settled"),
         ` ${it.id}`,
       ),
       el("td", {}, el("code", {}, it.address)),
-      el("td", {}, it.becomes_voter ? "learner, becomes a voter" : it.role),
-      el("td", {}, !it.reachable ? "can't be reached" : lag === 0 ? "none" : count(lag, "entry", "entries")),
+      el("td", {}, it.becomes_voter ? "learner (promotion pending)" : it.role),
+      el("td", {}, !it.reachable ? "unreachable" : lag === 0 ? "none" : count(lag, "entry", "entries")),
       el(
         "td",
         {},
-        release?.version || "not known",
-        release?.holds_back ? " (holds back the feature level)" : "",
-        release?.differs_at ? " (its state differs)" : "",
+        release?.version || "unknown",
+        release?.holds_back ? " (blocks the feature level upgrade)" : "",
+        release?.differs_at ? " (state has diverged)" : "",
       ),
     );
   };
-  return table("Members", ["Member", "Address", "Role", "Lag", "Release"], members.map(row));
+  return table("Members", ["Member", "Address", "Role", "Lag", "Version"], members.map(row));
 }
 
 /** @param {Engine[]} engines */
@@ -247,7 +247,7 @@ function engineTable(engines) {
       el(
         "th",
         { scope: "row" },
-        sign(it.lease === "live" ? "settled" : isDraining ? "paused" : "failed"),
+        icon(it.lease === "live" ? "settled" : isDraining ? "paused" : "failed"),
         ` ${it.member_id}`,
       ),
       el("td", {}, it.lease),
@@ -258,20 +258,30 @@ function engineTable(engines) {
         el("code", { class: "short", title: it.host_id }, it.host_id),
         it.labels.length > 0 ? ` ${it.labels.join(" ")}` : "",
       ),
-      may("admin")
+      hasRole("admin")
         ? el(
             "td",
             {},
             isDraining
-              ? doing("Undrain", "Cluster/Undrain", member, "It takes work again.")
-              : doing("Drain", "Cluster/Drain", member, "It gets nothing new; what runs comes to its end."),
+              ? actionButton(
+                  "Undrain",
+                  "Cluster/Undrain",
+                  member,
+                  "The engine accepts new assignments again.",
+                )
+              : actionButton(
+                  "Drain",
+                  "Cluster/Drain",
+                  member,
+                  "Draining the engine. Running actions will finish.",
+                ),
           )
         : null,
     );
   };
   return table(
     "Engines",
-    ["Member", "Lease", "Busy", "Host", ...(may("admin") ? ["New work"] : [])],
+    ["Member", "Lease", "In flight", "Host", ...(hasRole("admin") ? ["Actions"] : [])],
     engines.map(row),
   );
 }

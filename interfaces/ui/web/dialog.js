@@ -1,36 +1,37 @@
-// A question before something that is not taken back easily.
+// Confirmation dialog for actions that are hard to undo.
 
-import { wordsOf } from "./api.js";
-import { el, headingOver, put } from "./dom.js";
+import { errorMessage } from "./api.js";
+import { el, nearestHeading, render } from "./dom.js";
 import { notice } from "./notice.js";
 
-/** A question belongs to the page on which it was asked. */
-export function dropQuestion() {
+/** Closes the open dialog, if any. A dialog must not outlive the page that opened it. */
+export function closeDialog() {
   document.querySelector("dialog")?.close();
 }
 
 /**
- * Asks, and does it. What is refused is told where it was asked, so that nothing typed is lost.
- * @param {object} question
- * @param {string} question.title
- * @param {import("./dom.js").Child[]} question.body
- * @param {string} question.verb on the button
- * @param {boolean} [question.isGrave]
- * @param {string} [question.type] has to be typed first
- * @param {() => Promise<void>} question.act
+ * Opens a confirmation dialog and runs `act` on submit. Errors appear inside the dialog, so that the user's
+ * input is preserved.
+ * @param {object} options
+ * @param {string} options.title
+ * @param {import("./dom.js").Child[]} options.body
+ * @param {string} options.verb label of the confirm button
+ * @param {boolean} [options.isDestructive]
+ * @param {string} [options.type] text that the user must type to confirm
+ * @param {() => Promise<void>} options.act
  */
-export function ask({ title, body, verb, isGrave, type, act }) {
+export function confirmDialog({ title, body, verb, isDestructive, type, act }) {
   const opener = document.activeElement;
-  const heading = headingOver(opener);
+  const heading = nearestHeading(opener);
   const problem = el("p", { class: "problem", role: "alert" });
-  const typed = el("input", {
+  const confirmInput = el("input", {
     id: "typed",
     type: "text",
     autocomplete: "off",
     spellcheck: "false",
-    input: look,
+    input: updateButton,
   });
-  const go = el("button", { class: isGrave ? "grave" : "main" }, verb);
+  const confirmButton = el("button", { class: isDestructive ? "grave" : "main" }, verb);
   const close = () => dialog.close();
   /** @type {HTMLDialogElement} */
   const dialog = el(
@@ -42,11 +43,16 @@ export function ask({ title, body, verb, isGrave, type, act }) {
       el("h2", { id: "question" }, title),
       ...body,
       type
-        ? el("label", { for: "typed" }, "Type ", el("strong", {}, el("bdi", {}, type)), " to go on")
+        ? el("label", { for: "typed" }, "Type ", el("strong", {}, el("bdi", {}, type)), " to confirm")
         : null,
-      type ? typed : null,
+      type ? confirmInput : null,
       problem,
-      el("div", { class: "buttons" }, el("button", { type: "button", click: close }, "Leave it"), go),
+      el(
+        "div",
+        { class: "buttons" },
+        el("button", { type: "button", click: close }, "Dismiss"),
+        confirmButton,
+      ),
     ),
   );
 
@@ -55,28 +61,28 @@ export function ask({ title, body, verb, isGrave, type, act }) {
     if (!opener?.isConnected) heading?.focus({ preventScroll: true });
   }
 
-  function look() {
-    go.disabled = type !== undefined && typed.value !== type;
+  function updateButton() {
+    confirmButton.disabled = type !== undefined && confirmInput.value !== type;
   }
 
   /** @param {Event} event */
   async function submit(event) {
     event.preventDefault();
-    go.disabled = true;
+    confirmButton.disabled = true;
     try {
       await act();
       dialog.close();
     } catch (error) {
-      // It may have been closed while the answer was on its way.
-      if (!dialog.open) return notice(wordsOf(error), true);
-      put(problem, wordsOf(error));
-      look();
-      // The button has lost the focus while it was disabled.
-      if (!dialog.contains(document.activeElement)) go.focus();
+      // The user may have closed the dialog while the request was in flight.
+      if (!dialog.open) return notice(errorMessage(error), true);
+      render(problem, errorMessage(error));
+      updateButton();
+      // Disabling the button removed its focus.
+      if (!dialog.contains(document.activeElement)) confirmButton.focus();
     }
   }
 
-  look();
+  updateButton();
   document.body.append(dialog);
   dialog.showModal();
 }

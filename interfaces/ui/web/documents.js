@@ -1,12 +1,12 @@
-// The texts of a submission: the template, environments, and the files that these include.
+// Tabbed editor for the documents of a submission: the template, environments and included files.
 
 import { editor } from "./editor.js";
-import { el, put } from "./dom.js";
+import { el, render } from "./dom.js";
 import { name } from "./words.js";
 
 /** @typedef {import("./types.js").Problem} Problem */
 /** @typedef {import("./submission.js").Text} Text */
-/** @typedef {{kind: Text["kind"], name: string, data: Uint8Array, isNew: boolean, text: string | null}} Document text: `null` if it is none */
+/** @typedef {{kind: Text["kind"], name: string, data: Uint8Array, isNew: boolean, text: string | null}} Document `text` is `null` for binary data */
 
 const ENCODER = new TextEncoder();
 
@@ -14,7 +14,7 @@ const ENCODER = new TextEncoder();
  * @param {Uint8Array} data
  * @returns {string | null}
  */
-function readable(data) {
+function decodeText(data) {
   try {
     const text = new TextDecoder("utf-8", { fatal: true }).decode(data);
     return text.includes("\0") ? null : text;
@@ -27,17 +27,17 @@ function readable(data) {
 export function documents(edited) {
   /** @type {Document[]} */
   let all = [];
-  let at = 0;
+  let activeIndex = 0;
   /** @type {Problem[]} */
   let problems = [];
   /**
-   * What the next file is for.
+   * Handler for the next selection in the file chooser.
    * @type {(files: File[]) => Promise<void>}
    */
-  let take = async () => {};
+  let onFilesChosen = async () => {};
 
-  const writing = editor("Template", (text) => {
-    const document = all[at];
+  const textEditor = editor("Template", (text) => {
+    const document = all[activeIndex];
     if (!document) return;
     Object.assign(document, { text, data: ENCODER.encode(text), isNew: true });
     edited();
@@ -47,18 +47,18 @@ export function documents(edited) {
     type: "file",
     hidden: true,
     "aria-label": "File",
-    change: () => take([...(chooser.files ?? [])]).then(edited),
+    change: () => onFilesChosen([...(chooser.files ?? [])]).then(edited),
   });
-  const tabs = el("div", { class: "documents", role: "group", "aria-label": "Texts" });
+  const tabs = el("div", { class: "documents", role: "group", "aria-label": "Documents" });
   const binary = el("p", { class: "hint" });
-  const element = el("div", { class: "texts" }, tabs, writing.element, binary, chooser);
+  const element = el("div", { class: "texts" }, tabs, textEditor.element, binary, chooser);
 
   /**
    * @param {boolean} multiple
-   * @param {typeof take} then
+   * @param {typeof onFilesChosen} handler
    */
-  function choose(multiple, then) {
-    take = then;
+  function choose(multiple, handler) {
+    onFilesChosen = handler;
     chooser.multiple = multiple;
     chooser.value = "";
     chooser.click();
@@ -71,11 +71,13 @@ export function documents(edited) {
    * @param {boolean} isNew
    */
   function add(kind, name, data, isNew) {
-    const known = all.findIndex((it) => it.kind === kind && (it.name === name || kind === "KIND_TEMPLATE"));
-    const document = { kind, name, data, isNew, text: readable(data) };
-    if (known >= 0) all[known] = document;
+    const existingIndex = all.findIndex(
+      (it) => it.kind === kind && (it.name === name || kind === "KIND_TEMPLATE"),
+    );
+    const document = { kind, name, data, isNew, text: decodeText(data) };
+    if (existingIndex >= 0) all[existingIndex] = document;
     else all.push(document);
-    return known >= 0 ? known : all.length - 1;
+    return existingIndex >= 0 ? existingIndex : all.length - 1;
   }
 
   /** @param {File} file */
@@ -98,20 +100,20 @@ export function documents(edited) {
 
   /** @param {number} next */
   function open(next) {
-    at = next;
-    const document = all[at];
+    activeIndex = next;
+    const document = all[activeIndex];
     const isText = document.text !== null;
-    writing.element.hidden = !isText;
-    put(binary, isText ? null : `${document.name} has ${document.data.length} bytes, which are no text.`);
-    writing.set(document.text ?? "", document.name);
+    textEditor.element.hidden = !isText;
+    render(binary, isText ? null : `${document.name} is a binary file (${document.data.length} bytes).`);
+    textEditor.set(document.text ?? "", document.name);
     draw();
   }
 
   function draw() {
-    const own = all[at]?.name;
-    writing.mark(problems.filter((it) => it.source === own));
-    const tab = (/** @type {Document} */ it, /** @type {number} */ place) => {
-      const bad = problems.filter(
+    const activeName = all[activeIndex]?.name;
+    textEditor.mark(problems.filter((it) => it.source === activeName));
+    const tab = (/** @type {Document} */ it, /** @type {number} */ index) => {
+      const errorCount = problems.filter(
         (problem) => problem.source === it.name && problem.severity === "error",
       ).length;
       return el(
@@ -119,24 +121,29 @@ export function documents(edited) {
         {
           type: "button",
           "data-key": `${it.kind} ${it.name}`,
-          "aria-pressed": String(place === at),
-          click: () => open(place),
+          "aria-pressed": String(index === activeIndex),
+          click: () => open(index),
         },
         name(it.name),
-        bad > 0
-          ? el("span", { class: "many is-failed" }, `${bad}`, el("span", { class: "unseen" }, " problems"))
+        errorCount > 0
+          ? el(
+              "span",
+              { class: "many is-failed" },
+              `${errorCount}`,
+              el("span", { class: "unseen" }, " problems"),
+            )
           : null,
       );
     };
-    put(
+    render(
       tabs,
       ...all.map(tab),
       el(
         "span",
         { class: "more", "data-key": "more" },
-        el("button", { type: "button", class: "link", click: openTemplate }, "Open a template…"),
+        el("button", { type: "button", class: "link", click: openTemplate }, "Open template…"),
         el("button", { type: "button", class: "link", click: addFiles }, "Add files…"),
-        el("button", { type: "button", class: "link", click: addEnvironment }, "Add an environment…"),
+        el("button", { type: "button", class: "link", click: addEnvironment }, "Add environment…"),
       ),
     );
   }
@@ -144,10 +151,10 @@ export function documents(edited) {
   return {
     element,
     /**
-     * @param {string} template its name
+     * @param {string} template name of the template document
      * @param {string} text
      * @param {Record<string, string>} files
-     * @param {boolean} isNew the stack does not have it yet
+     * @param {boolean} isNew whether the stack does not have this template yet
      */
     set(template, text, files, isNew) {
       all = [];
@@ -157,31 +164,32 @@ export function documents(edited) {
         add("KIND_FILE", name, ENCODER.encode(content), false);
       open(0);
     },
-    /** Nothing can be written until there are texts again. */
+    /** Removes all documents. The editor is read-only until new documents are set. */
     clear() {
       all = [];
       problems = [];
-      writing.clear();
-      put(tabs);
+      textEditor.clear();
+      render(tabs);
     },
     all: () => all,
-    /** @param {Document[]} kept */
-    restore(kept) {
-      all = kept;
+    /** @param {Document[]} saved */
+    restore(saved) {
+      all = saved;
       problems = [];
       open(0);
     },
     template: () => all[0]?.text ?? "",
     /**
-     * Of a stack that has the others already only those that were edited.
-     * @param {boolean} whole
+     * Returns the documents to submit: all of them if `includeUnchanged` is set, otherwise only new or edited
+     * documents.
+     * @param {boolean} includeUnchanged
      * @returns {Text[]}
      */
-    texts(whole) {
+    texts(includeUnchanged) {
       const [template, ...others] = all;
       if (!template) return [];
-      const first = whole || template.isNew ? template.data : new Uint8Array();
-      return [{ ...template, data: first }, ...others.filter((it) => whole || it.isNew)].map(
+      const first = includeUnchanged || template.isNew ? template.data : new Uint8Array();
+      return [{ ...template, data: first }, ...others.filter((it) => includeUnchanged || it.isNew)].map(
         ({ kind, name, data }) => ({ kind, name, data }),
       );
     },
@@ -196,17 +204,17 @@ export function documents(edited) {
      * @param {number} column
      */
     goTo(source, line, column) {
-      const place = all.findIndex((it) => it.name === source);
-      if (place >= 0 && place !== at) open(place);
-      writing.goTo(line, column);
+      const index = all.findIndex((it) => it.name === source);
+      if (index >= 0 && index !== activeIndex) open(index);
+      textEditor.goTo(line, column);
     },
     /**
-     * A file that the template includes under this name.
-     * @param {string} wanted
+     * Prompts for a file and adds it under the name by which the template includes it.
+     * @param {string} includeName
      */
-    choose: (wanted) =>
+    choose: (includeName) =>
       choose(false, async ([file]) => {
-        if (file) add("KIND_FILE", wanted, await bytes(file), true);
+        if (file) add("KIND_FILE", includeName, await bytes(file), true);
         draw();
       }),
   };

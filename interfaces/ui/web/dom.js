@@ -1,27 +1,28 @@
-// Elements, made and changed without markup: whatever text they get stays text.
+// Creates and updates DOM elements without parsing HTML, so that strings are never interpreted as markup.
 
 /** @typedef {Node | string | number | false | null | undefined} Child */
 /** @typedef {(event: any) => void} Handler */
 /** @typedef {Record<string, string | number | boolean | null | undefined | Handler | Record<string, string>>} Properties */
 
-// Characters that nobody sees and that change how others are read: controls, and those that turn the direction of a line.
-// A line's end and a tab stay.
-const UNSEEN =
+// Invisible characters that can disguise text: control, zero-width and bidirectional formatting characters.
+// Newline and tab are allowed.
+const INVISIBLE_CHARACTERS =
   /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u061c\u200b\u200e\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g;
 
 /**
- * Text as it can be shown: what nobody would see is written out.
+ * Replaces invisible characters with visible escape sequences.
  * @param {string} text
  */
-export function shown(text) {
-  return text.replace(UNSEEN, (it) => `\\u{${it.charCodeAt(0).toString(16)}}`);
+export function escapeInvisible(text) {
+  return text.replace(INVISIBLE_CHARACTERS, (it) => `\\u{${it.charCodeAt(0).toString(16)}}`);
 }
 
 /** @type {WeakMap<Element, Record<string, Handler>>} */
 const handlers = new WeakMap();
 
 /**
- * Only the newest handler of a kind counts, so that an element can outlive the data that it was made for.
+ * Sets the handler for an event type, replacing the previous handler, so that an element can be reused with
+ * new data.
  * @param {Element} element
  * @param {string} type
  * @param {Handler} handler
@@ -45,7 +46,7 @@ function fill(element, properties, children) {
     else if (typeof value === "object") {
       const { style } = /** @type {HTMLElement} */ (element);
       for (const [key, it] of Object.entries(value)) style.setProperty(key, it);
-    } else element.setAttribute(name, value === true ? "" : shown(String(value)));
+    } else element.setAttribute(name, value === true ? "" : escapeInvisible(String(value)));
   }
   element.append(...nodes(children));
 }
@@ -55,12 +56,14 @@ function fill(element, properties, children) {
  * @returns {Node[]}
  */
 function nodes(children) {
-  const there = children.filter((it) => it !== false && it !== null && it !== undefined && it !== "");
-  return there.map((it) => (it instanceof Node ? it : document.createTextNode(shown(String(it)))));
+  const present = children.filter((it) => it !== false && it !== null && it !== undefined && it !== "");
+  return present.map((it) =>
+    it instanceof Node ? it : document.createTextNode(escapeInvisible(String(it))),
+  );
 }
 
 /**
- * An element. A property that is a function handles the event of that name; `style` is an object.
+ * Creates an HTML element. Function-valued properties become event handlers, and `style` takes an object.
  * @template {keyof HTMLElementTagNameMap} T
  * @param {T} tag
  * @param {Properties} [properties]
@@ -74,7 +77,7 @@ export function el(tag, properties = {}, ...children) {
 }
 
 /**
- * An element of a drawing.
+ * Creates an SVG element.
  * @param {string} tag
  * @param {Properties} [properties]
  * @param {Child[]} children
@@ -86,58 +89,58 @@ export function svg(tag, properties = {}, ...children) {
 }
 
 /**
- * Has an element these children. Those that are there already stay, with their focus, and are only changed where they differ.
- * One with `data-key` is known by that.
+ * Reconciles the children of `parent` with `children`. Existing nodes are updated in place and keep their
+ * focus. Elements with a `data-key` attribute are matched by that key.
  * @param {Element} parent
  * @param {Child[]} children
  */
-export function put(parent, ...children) {
+export function render(parent, ...children) {
   const focused = document.activeElement;
-  arrange(parent, nodes(children));
+  reconcile(parent, nodes(children));
   if (focused === document.activeElement || !(focused instanceof HTMLElement)) return;
-  // What is moved or removed loses the focus, and a screen reader would begin at the top again.
-  (focused.isConnected ? focused : headingOver(parent))?.focus({ preventScroll: true });
+  // Moving or removing an element drops its focus, which would send a screen reader back to the top.
+  (focused.isConnected ? focused : nearestHeading(parent))?.focus({ preventScroll: true });
 }
 
 /**
- * Where the focus goes when what had it in this element is gone.
+ * Returns the nearest heading that can take the focus when the focused element is removed.
  * @param {Element | null} element
  * @returns {HTMLElement | null}
  */
-export const headingOver = (element) =>
-  element && (element.querySelector("h1[tabindex], h2[tabindex]") ?? headingOver(element.parentElement));
+export const nearestHeading = (element) =>
+  element && (element.querySelector("h1[tabindex], h2[tabindex]") ?? nearestHeading(element.parentElement));
 
 /**
  * @param {Element} parent
  * @param {Node[]} wanted
  */
-function arrange(parent, wanted) {
+function reconcile(parent, wanted) {
   const keys = new Set(wanted.map(keyOf));
   /** @type {Map<string, Element>} */
-  const known = new Map();
+  const byKey = new Map();
   for (const old of [...parent.children]) {
     const key = keyOf(old);
-    if (key && keys.has(key)) known.set(key, old);
-    // At once: all that comes after it would else be moved before it.
+    if (key && keys.has(key)) byKey.set(key, old);
+    // Remove stale elements now, or all following siblings would have to be moved in front of them.
     else if (key) old.remove();
   }
-  // What is there, and is given again itself, is nobody else's place.
-  const lasting = new Set(wanted.filter((it) => it.parentNode === parent));
-  let at = parent.firstChild;
+  // A current child that is passed in again must not be reused for a different node.
+  const retained = new Set(wanted.filter((it) => it.parentNode === parent));
+  let cursor = parent.firstChild;
   for (const next of wanted) {
     const key = keyOf(next);
-    const free = at && !keyOf(at) && !lasting.has(/** @type {ChildNode} */ (at)) ? at : null;
-    const old = lasting.has(next) ? next : key ? known.get(key) : free;
-    if (old && isAlike(old, next)) {
-      if (old === at) at = at.nextSibling;
-      else parent.insertBefore(old, at);
-      change(old, next);
-    } else parent.insertBefore(next, at);
+    const free = cursor && !keyOf(cursor) && !retained.has(/** @type {ChildNode} */ (cursor)) ? cursor : null;
+    const old = retained.has(next) ? next : key ? byKey.get(key) : free;
+    if (old && canReuse(old, next)) {
+      if (old === cursor) cursor = cursor.nextSibling;
+      else parent.insertBefore(old, cursor);
+      patchNode(old, next);
+    } else parent.insertBefore(next, cursor);
   }
-  while (at) {
-    const next = at.nextSibling;
-    at.remove();
-    at = next;
+  while (cursor) {
+    const next = cursor.nextSibling;
+    cursor.remove();
+    cursor = next;
   }
 }
 
@@ -148,13 +151,14 @@ const keyOf = (node) => (node instanceof Element ? node.getAttribute("data-key")
  * @param {Node} old
  * @param {Node} next
  */
-const isAlike = (old, next) => old === next || (old.nodeName === next.nodeName && keyOf(old) === keyOf(next));
+const canReuse = (old, next) =>
+  old === next || (old.nodeName === next.nodeName && keyOf(old) === keyOf(next));
 
 /**
  * @param {Node} old
  * @param {Node} next
  */
-function change(old, next) {
+function patchNode(old, next) {
   if (old === next) return;
   if (!(old instanceof Element && next instanceof Element)) {
     if (old.nodeValue !== next.nodeValue) old.nodeValue = next.nodeValue;
@@ -162,16 +166,16 @@ function change(old, next) {
   }
   for (const { name, value } of [...next.attributes]) {
     if (old.getAttribute(name) === value) continue;
-    // The rules for this page allow no attribute with a style in it, but a script may set one.
+    // The Content Security Policy forbids setting the `style` attribute, but allows `style.cssText`.
     if (name === "style") /** @type {HTMLElement} */ (old).style.cssText = value;
     else old.setAttribute(name, value);
   }
   for (const { name } of [...old.attributes]) {
-    // Whoever has opened something wants it to stay open.
+    // Keep `<details>` elements that the user has expanded open.
     if (!next.hasAttribute(name) && name !== "open") old.removeAttribute(name);
   }
   const [own, newest] = [handlers.get(old) ?? {}, handlers.get(next) ?? {}];
   for (const type of Object.keys(own)) if (!(type in newest)) own[type] = () => {};
   for (const [type, handler] of Object.entries(newest)) on(old, type, handler);
-  arrange(old, [...next.childNodes]);
+  reconcile(old, [...next.childNodes]);
 }

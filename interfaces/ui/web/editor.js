@@ -1,17 +1,17 @@
-// A text with numbered lines, of which some have problems.
+// A text editor with line numbers and problem markers in the gutter.
 
-import { el, put } from "./dom.js";
+import { el, render } from "./dom.js";
 
 /** @typedef {import("./types.js").Problem} Problem */
 
-/** As the style sheet has it. */
+/** Line height. Must match the style sheet. */
 const LINE_PX = 20;
 
 /**
  * @param {string} label
- * @param {(text: string) => void} typed
+ * @param {(text: string) => void} onInput
  */
-export function editor(label, typed) {
+export function editor(label, onInput) {
   let lines = 0;
   const numbers = el("pre", { class: "numbers" });
   const marks = el("div", { class: "marks" });
@@ -23,14 +23,14 @@ export function editor(label, typed) {
     autocomplete: "off",
     autocapitalize: "off",
     wrap: "off",
-    // Until it has its text, which would replace what was typed.
+    // Read-only until the content has loaded, because loading would overwrite any input.
     readonly: true,
     placeholder: "Loading",
-    input: () => (count(), typed(text.value)),
+    input: () => (updateLineNumbers(), onInput(text.value)),
     scroll: () => (gutter.scrollTop = text.scrollTop),
   });
 
-  function count() {
+  function updateLineNumbers() {
     const next = text.value.split("\n").length;
     if (next === lines) return;
     lines = next;
@@ -48,22 +48,22 @@ export function editor(label, typed) {
       text.readOnly = false;
       text.placeholder = "";
       text.setAttribute("aria-label", name);
-      count();
+      updateLineNumbers();
       text.scrollTop = gutter.scrollTop = 0;
     },
     clear() {
       text.value = "";
       text.readOnly = true;
       text.placeholder = "Loading";
-      count();
-      put(marks);
+      updateLineNumbers();
+      render(marks);
     },
     /** @param {Problem[]} problems */
     mark(problems) {
-      const bad = new Map(problems.filter((it) => it.line > 0).map((it) => [it.line, it]));
-      put(
+      const problemsByLine = new Map(problems.filter((it) => it.line > 0).map((it) => [it.line, it]));
+      render(
         marks,
-        ...[...bad].map(([line, it]) =>
+        ...[...problemsByLine].map(([line, it]) =>
           el("span", {
             class: `is-${it.severity}`,
             title: it.message,

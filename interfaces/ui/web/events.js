@@ -1,20 +1,20 @@
-// What has happened to a stack or one of its resources, the newest first, and what happens now.
+// Live event list for a stack or a resource, newest first.
 
 import { call } from "./api.js";
-import { el, put } from "./dom.js";
-import { insist } from "./live.js";
-import { refusal } from "./notice.js";
+import { el, render } from "./dom.js";
+import { retry } from "./live.js";
+import { errorView } from "./notice.js";
 import { toResource } from "./route.js";
-import { clock, name, plain } from "./words.js";
+import { clock, name, displayLabel } from "./words.js";
 
 /** @typedef {import("./types.js").StackEvent} StackEvent */
 /** @typedef {{namespace: string, name: string}} Ref */
 
 /**
- * Which of the kinds of events say how something went.
+ * Maps event kinds to the phase whose colour they are shown in.
  * @type {Record<string, string>}
  */
-const SIGNS = {
+const PHASE_BY_KIND = {
   converged: "settled",
   created: "settled",
   updated: "settled",
@@ -33,14 +33,14 @@ const SIGNS = {
   gone: "unwanted",
 };
 
-/** Kept while they come in, so that a long look costs no more than a short one. */
-const KEPT = 300;
-/** Between two times that the list is drawn. */
-const PAUSE_MS = 300;
+/** Number of events retained when the list is trimmed, which bounds the cost of leaving the page open. */
+const MAX_EVENTS = 300;
+/** Minimum interval between redraws. */
+const REDRAW_INTERVAL_MS = 300;
 
 /**
  * @param {Ref} stack
- * @param {string} resource empty: all
+ * @param {string} resource resource to filter by; empty for all events
  * @param {AbortSignal} signal
  * @param {number} [page_size]
  */
@@ -48,28 +48,28 @@ export function history(stack, resource, signal, page_size = 100) {
   /** @type {StackEvent[]} */
   let events = [];
   let page_token = "";
-  let isKnown = false;
-  /** Where the earlier ones begin that were left out. */
+  let isLoaded = false;
+  /** Log index from which to reload the events that were trimmed. */
   let from_index = 0;
   let timer = 0;
-  const known = new Set();
-  const list = el("ol", { class: "events", "aria-label": "Events, the newest first" });
-  const more = el("button", { type: "button", click: () => load() }, "Earlier ones");
-  const element = el("div", {}, list, more);
+  const eventKeys = new Set();
+  const list = el("ol", { class: "events", "aria-label": "Events, newest first" });
+  const loadMoreButton = el("button", { type: "button", click: () => load() }, "Load older events");
+  const element = el("div", {}, list, loadMoreButton);
 
   function draw() {
-    more.hidden = !page_token && !from_index;
-    const empty = isKnown && events.length === 0 ? el("li", { class: "none" }, "No events.") : null;
-    put(list, empty, ...events.map((event) => row(stack, event, resource !== "")));
+    loadMoreButton.hidden = !page_token && !from_index;
+    const empty = isLoaded && events.length === 0 ? el("li", { class: "none" }, "No events.") : null;
+    render(list, empty, ...events.map((event) => row(stack, event, resource !== "")));
   }
 
-  /** What is left out can be loaded again. */
-  function forget() {
-    events = events.slice(0, KEPT);
+  /** Drops the oldest events. The user can load them again. */
+  function trim() {
+    events = events.slice(0, MAX_EVENTS);
     page_token = "";
     from_index = events[events.length - 1]?.index ?? 0;
-    known.clear();
-    for (const event of events) known.add(keyOf(event));
+    eventKeys.clear();
+    for (const event of events) eventKeys.add(keyOf(event));
   }
 
   async function load() {
@@ -81,28 +81,28 @@ export function history(stack, resource, signal, page_size = 100) {
       ...(page_token ? { page_token } : { from_index }),
     };
     const page = await call("Events/List", request, signal);
-    const earlier = /** @type {StackEvent[]} */ (page.events).filter((it) => !known.has(keyOf(it)));
-    for (const event of earlier) known.add(keyOf(event));
-    // The answer may have newer ones than were told while it was on its way.
+    const earlier = /** @type {StackEvent[]} */ (page.events).filter((it) => !eventKeys.has(keyOf(it)));
+    for (const event of earlier) eventKeys.add(keyOf(event));
+    // The response may contain newer events than those streamed while the request was in flight.
     events = [...events, ...earlier].sort((a, b) => b.index - a.index || b.sequence - a.sequence);
     page_token = page.next_page_token;
     from_index = 0;
-    isKnown = true;
+    isLoaded = true;
     draw();
   }
 
   draw();
   return {
     element,
-    load: () => insist(signal, load).catch((error) => element.replaceChildren(refusal(error))),
+    load: () => retry(signal, load).catch((error) => element.replaceChildren(errorView(error))),
     /** @param {StackEvent} event */
     add(event) {
-      if ((resource && event.resource !== resource) || known.has(keyOf(event))) return;
-      known.add(keyOf(event));
+      if ((resource && event.resource !== resource) || eventKeys.has(keyOf(event))) return;
+      eventKeys.add(keyOf(event));
       events.unshift(event);
-      if (events.length > 2 * KEPT) forget();
-      // A large stack tells of thousands in a second.
-      if (!timer) timer = window.setTimeout(() => ((timer = 0), draw()), PAUSE_MS);
+      if (events.length > 2 * MAX_EVENTS) trim();
+      // Throttle redraws, because a large stack emits thousands of events per second.
+      if (!timer) timer = window.setTimeout(() => ((timer = 0), draw()), REDRAW_INTERVAL_MS);
     },
   };
 }
@@ -113,24 +113,24 @@ const keyOf = (event) => `${event.index}.${event.sequence}`;
 /**
  * @param {Ref} stack
  * @param {StackEvent} event
- * @param {boolean} isOwn of the resource that is shown anyway
+ * @param {boolean} isSingleResource whether the list is for one resource, whose name is then omitted
  */
-function row(stack, event, isOwn) {
+function row(stack, event, isSingleResource) {
   const subject =
-    event.resource && !isOwn
+    event.resource && !isSingleResource
       ? el("a", { href: toResource(stack, event.resource) }, name(event.resource))
       : null;
   const text = event.code === "applied" && !event.arguments.remark ? "" : event.text;
   return el(
     "li",
-    { "data-key": keyOf(event), class: `is-${SIGNS[event.kind] ?? "waiting"}` },
+    { "data-key": keyOf(event), class: `is-${PHASE_BY_KIND[event.kind] ?? "waiting"}` },
     clock(event.time_ms),
     el(
       "div",
       {},
       subject,
       " ",
-      el("span", { class: "kind" }, plain(event.kind)),
+      el("span", { class: "kind" }, displayLabel(event.kind)),
       text ? el("p", {}, text) : null,
     ),
   );

@@ -1,4 +1,4 @@
-// All events of a stack, as they happen.
+// The Events tab of a stack.
 
 import { el } from "./dom.js";
 import { history } from "./events.js";
@@ -10,5 +10,5 @@ import { history } from "./events.js";
 export function eventsView({ ref, signal }) {
   const events = history(ref, "", signal);
   events.load();
-  return { element: el("div", { class: "wide" }, events.element), happened: events.add };
+  return { element: el("div", { class: "wide" }, events.element), onEvent: events.add };
 }

@@ -1,16 +1,17 @@
-// The graph of a stack: each box below what it requires, with what it waits for in the colour of that.
+// Draws a stack's dependency graph. Nodes appear below their dependencies, and a blocking edge takes the
+// colour of the dependency's phase.
 
-import { el, put, svg } from "./dom.js";
-import { BOX_HEIGHT, layout, telling, ways } from "./layout.js";
-import { bar, inWords, sign, worst } from "./phases.js";
+import { el, render, svg } from "./dom.js";
+import { BOX_HEIGHT, layout, transitiveReduction, edgeRouter } from "./layout.js";
+import { bar, describeCounts, icon, mostUrgentPhase } from "./phases.js";
 import { toResource, toStack } from "./route.js";
-import { name, number, plain } from "./words.js";
+import { name, number, displayLabel } from "./words.js";
 
 /** @typedef {import("./types.js").Overview} Overview */
 /** @typedef {import("./types.js").OverviewNode} OverviewNode */
 
-/** Names of what a box requires that a screen reader says. */
-const NAMED = 5;
+/** Maximum number of dependencies that a screen reader announces per node. */
+const MAX_ANNOUNCED = 5;
 
 /**
  * @param {{namespace: string, name: string}} stack
@@ -20,42 +21,47 @@ export function graph(stack, signal) {
   /** @type {Overview | null} */
   let overview = null;
   let selected = "";
-  /** What was laid out last, and for how much room. */
+  /** The cached layout, with the graph shape and width that it was computed for. */
   let drawn = {
     shape: "",
-    room: 0,
-    is: layout({ revision: 0, nodes: [], edges: [], notable: [] }, 1),
-    telling: new Set(),
+    availableWidth: 0,
+    result: layout({ revision: 0, nodes: [], edges: [], notable: [] }, 1),
+    edges: new Set(),
   };
-  /** The one stop of the Tab key. */
-  let stop = "";
+  /** Key of the only node in the tab order. */
+  let tabStop = "";
 
   const lines = svg("svg", { class: "lines", "aria-hidden": "true" });
-  const boxes = el("ol", { class: "boxes", "aria-label": "Resources, each below what it requires" });
+  const boxes = el("ol", { class: "boxes", "aria-label": "Resource dependency graph" });
   const element = el("div", { class: "graph" }, lines, boxes);
 
   function draw() {
-    const room = element.clientWidth;
-    if (!overview || !room) return;
+    const availableWidth = element.clientWidth;
+    if (!overview || !availableWidth) return;
     const { nodes, edges } = overview;
     const shape = JSON.stringify([nodes.map((node) => [node.x, node.y]), edges]);
-    if (shape !== drawn.shape || room !== drawn.room)
-      drawn = { shape, room, is: layout(overview, room), telling: telling(overview) };
-    const { boxes: places, width, height } = drawn.is;
+    if (shape !== drawn.shape || availableWidth !== drawn.availableWidth)
+      drawn = {
+        shape,
+        availableWidth,
+        result: layout(overview, availableWidth),
+        edges: transitiveReduction(overview),
+      };
+    const { boxes: positions, width, height } = drawn.result;
     element.style.height = `${height}px`;
     /** @type {string[][]} */
     const requires = nodes.map(() => []);
     for (const { from, to } of edges) requires[from]?.push(titleOf(nodes[to]));
     const keys = nodes.map((node) => `${node.folded ? "+" : ""}${node.name} ${node.type}`);
-    if (!keys.includes(stop)) stop = keys[0] ?? "";
-    const chosen = chosenNode();
-    put(
+    if (!keys.includes(tabStop)) tabStop = keys[0] ?? "";
+    const selectedIndex = selectedNode();
+    render(
       boxes,
       ...nodes.map((node, at) => {
         const phase = phaseOf(node);
         const style = {
-          left: `${places[at].left}px`,
-          top: `${places[at].top}px`,
+          left: `${positions[at].left}px`,
+          top: `${positions[at].top}px`,
           width: `${width}px`,
           height: `${BOX_HEIGHT}px`,
         };
@@ -67,46 +73,58 @@ export function graph(stack, signal) {
             {
               class: `box is-${phase}${node.folded ? " is-folded" : ""}`,
               href: hrefOf(node),
-              tabindex: keys[at] === stop ? 0 : -1,
-              title: `${titleOf(node)}\n${node.type}\n${inWords(node.counts)}`,
-              "aria-current": at === chosen ? "true" : null,
+              tabindex: keys[at] === tabStop ? 0 : -1,
+              title: `${titleOf(node)}\n${node.type}\n${describeCounts(node.counts)}`,
+              "aria-current": at === selectedIndex ? "true" : null,
             },
-            sign(phase),
+            icon(phase),
             ...content(node),
-            el("span", { class: "unseen" }, node.drifted > 0 && "drifted, ", told(node, requires[at])),
+            el(
+              "span",
+              { class: "unseen" },
+              node.drifted > 0 && "drifted, ",
+              accessibleDescription(node, requires[at]),
+            ),
           ),
         );
       }),
     );
-    const way = ways(drawn.is);
-    const above = chosen < 0 ? new Set() : requiredBy(chosen);
-    put(
+    const edgePath = edgeRouter(drawn.result);
+    const highlighted = selectedIndex < 0 ? new Set() : transitiveDependencies(selectedIndex);
+    render(
       lines,
       ...edges.map(({ from, to }, at) => {
-        if (!drawn.telling.has(at) && from !== chosen) return null;
-        const d = way(places[to], places[from]);
-        const [phase, waits] = [worst(nodes[to].counts), worst(nodes[from].counts)];
-        const holds = phase !== "settled" && waits !== "settled" ? `holds is-${phase}` : "";
-        // Of what waits, the way to the cause is marked, and not all that it requires.
-        const isChosen = above.has(from) && (holds || nodes[chosen].counts.waiting === 0);
-        return svg("path", { d, class: `${holds} ${isChosen ? "is-chosen" : ""}` });
+        if (!drawn.edges.has(at) && from !== selectedIndex) return null;
+        const d = edgePath(positions[to], positions[from]);
+        const [phase, dependentPhase] = [
+          mostUrgentPhase(nodes[to].counts),
+          mostUrgentPhase(nodes[from].counts),
+        ];
+        const blockingClass = phase !== "settled" && dependentPhase !== "settled" ? `holds is-${phase}` : "";
+        // If the selected node is waiting, highlight only the path to its blockers.
+        const isHighlighted =
+          highlighted.has(from) && (blockingClass || nodes[selectedIndex].counts.waiting === 0);
+        return svg("path", { d, class: `${blockingClass} ${isHighlighted ? "is-chosen" : ""}` });
       }),
     );
   }
 
   /**
-   * All that a node requires, and itself.
+   * Returns a node and its transitive dependencies.
    * @param {number} node
    */
-  function requiredBy(node) {
+  function transitiveDependencies(node) {
     const found = new Set([node]);
     for (const at of found)
       for (const edge of overview?.edges ?? []) if (edge.from === at) found.add(edge.to);
     return found;
   }
 
-  /** Where the selected resource is; a member of a group is in a folded node, which only `notable` tells. */
-  function chosenNode() {
+  /**
+   * Returns the index of the selected resource's node, or -1. Only `notable` maps a group member to its
+   * folded node.
+   */
+  function selectedNode() {
     if (!overview || !selected) return -1;
     const plain = overview.nodes.findIndex((node) => !node.folded && node.name === selected);
     return plain >= 0 ? plain : (overview.notable.find((it) => it.name === selected)?.node ?? -1);
@@ -133,19 +151,19 @@ export function graph(stack, signal) {
     next?.querySelector("a")?.focus();
   });
   boxes.addEventListener("focusin", ({ target }) => {
-    stop = /** @type {Element} */ (target).closest("li")?.getAttribute("data-key") ?? "";
+    tabStop = /** @type {Element} */ (target).closest("li")?.getAttribute("data-key") ?? "";
     for (const link of boxes.querySelectorAll("a")) link.tabIndex = link === target ? 0 : -1;
   });
-  // Drawing sets the height, and an observer must not change what it observes.
+  // Defer drawing: it sets the height, and a `ResizeObserver` callback must not resize its target.
   const observer = new ResizeObserver(() => requestAnimationFrame(draw));
   observer.observe(element);
   signal.addEventListener("abort", () => observer.disconnect(), { once: true });
 
   return {
     element,
-    /** @param {Overview} told */
-    set(told) {
-      overview = told;
+    /** @param {Overview} next */
+    set(next) {
+      overview = next;
       draw();
     },
     /** @param {string} resource */
@@ -157,7 +175,7 @@ export function graph(stack, signal) {
 }
 
 /**
- * A folded node of one resource becomes that resource, if its name is known.
+ * Replaces each folded node that contains a single resource with that resource, if its name is known.
  * @param {Overview} overview
  * @returns {Overview}
  */
@@ -171,11 +189,11 @@ export function withNames(overview) {
 }
 
 /**
- * Drift is shown where nothing else is to be told.
+ * Returns the phase to display. Drift is shown only if all of the node's resources are settled.
  * @param {OverviewNode} node
  */
 function phaseOf({ counts, drifted }) {
-  const phase = worst(counts);
+  const phase = mostUrgentPhase(counts);
   return phase === "settled" && drifted > 0 ? "drifted" : phase;
 }
 
@@ -184,10 +202,10 @@ const titleOf = (node) =>
   node.folded ? `${shortType(node.type)}${node.name ? ` in ${node.name}` : ""}` : node.name;
 
 /**
- * The last part says most of a type.
+ * Returns the last segment of a type name, which is the most specific.
  * @param {string} type
  */
-const shortType = (type) => type.split("::").pop() || "several types";
+const shortType = (type) => type.split("::").pop() || "multiple types";
 
 /** @param {OverviewNode} node */
 function content(node) {
@@ -196,15 +214,17 @@ function content(node) {
       el("span", { class: "title" }, name(node.name)),
       el("span", { class: "kind" }, shortType(node.type)),
     ];
-  const place = node.name ? [" in ", name(node.name)] : [];
+  const groupLabel = node.name ? [" in ", name(node.name)] : [];
   const phase = phaseOf(node);
-  // A bar does not tell one failure from a thousand.
+  // Show a count, because a bar cannot distinguish one failure from a thousand.
   const isUrgent = phase === "failed" || phase === "on_hold" || phase === "drifted";
-  const many = phase === "drifted" ? node.drifted : node.counts[phase];
-  const how = isUrgent ? el("span", { class: "badge" }, `${number(many)} ${plain(phase)}`) : bar(node.counts);
+  const affected = phase === "drifted" ? node.drifted : node.counts[phase];
+  const indicator = isUrgent
+    ? el("span", { class: "badge" }, `${number(affected)} ${displayLabel(phase)}`)
+    : bar(node.counts);
   return [
     el("span", { class: "title" }, `${number(node.counts.total)} × `, shortType(node.type)),
-    el("span", { class: "kind" }, how, ...place),
+    el("span", { class: "kind" }, indicator, ...groupLabel),
   ];
 }
 
@@ -212,14 +232,14 @@ function content(node) {
  * @param {OverviewNode} node
  * @param {string[]} requires
  */
-function told(node, requires) {
-  const phase = node.folded ? inWords(node.counts) : plain(worst(node.counts));
-  const more = requires.length > NAMED ? ` and ${requires.length - NAMED} more` : "";
-  return `${phase}${requires.length > 0 ? `; requires ${requires.slice(0, NAMED).join(", ")}${more}` : ""}`;
+function accessibleDescription(node, requires) {
+  const phase = node.folded ? describeCounts(node.counts) : displayLabel(mostUrgentPhase(node.counts));
+  const more = requires.length > MAX_ANNOUNCED ? ` and ${requires.length - MAX_ANNOUNCED} more` : "";
+  return `${phase}${requires.length > 0 ? `; requires ${requires.slice(0, MAX_ANNOUNCED).join(", ")}${more}` : ""}`;
 }
 
 /**
- * The next box in a direction.
+ * Returns the nearest node in the given direction.
  * @param {Element} from
  * @param {Element[]} all
  * @param {[number, number]} to
@@ -229,12 +249,12 @@ function nearest(from, all, [right, down]) {
   let best = null;
   let least = Infinity;
   for (const other of all) {
-    const place = other.getBoundingClientRect();
-    const [x, y] = [place.left - start.left, place.top - start.top];
+    const rect = other.getBoundingClientRect();
+    const [x, y] = [rect.left - start.left, rect.top - start.top];
     const ahead = x * right + y * down;
     const aside = Math.abs(x * down) + Math.abs(y * right);
-    const far = ahead + 2 * aside;
-    if (other !== from && ahead > 4 && far < least) [best, least] = [other, far];
+    const distance = ahead + 2 * aside;
+    if (other !== from && ahead > 4 && distance < least) [best, least] = [other, distance];
   }
   return best;
 }

@@ -1,39 +1,40 @@
-// Where the boxes of a graph stand, for the room that there is. Text keeps its size: what does not fit beside goes below.
-// Which node stands above which, and in what order, the member has said.
+// Fits the graph into the available width. The member computes the layers and the order of nodes. Layers that
+// are too wide wrap onto more rows, so text is never scaled.
 
 /** @typedef {import("./types.js").Overview} Overview */
 /** @typedef {{left: number, top: number}} Box */
 
-/** Pixels from one box to the next, at least and at most. */
-const [NARROW, WIDE] = [132, 214];
+/** Minimum and maximum horizontal distance between node origins, in pixels. */
+const [MIN_PITCH, MAX_PITCH] = [132, 214];
 const GAP = 16;
 export const BOX_HEIGHT = 46;
-/** Between layers there is room for the lines. */
+/** Vertical distance between layers, including space for edges. */
 const LAYER = BOX_HEIGHT + 34;
 const ROW = BOX_HEIGHT + 24;
 
 /**
  * @param {Overview} overview
- * @param {number} room in pixels
- * @returns {{boxes: Box[], width: number, height: number}} `width` of each box, `height` of all
+ * @param {number} availableWidth in pixels
+ * @returns {{boxes: Box[], width: number, height: number}} `width` is per node; `height` is the total
  */
-export function layout({ nodes, edges }, room) {
-  const parts = connected(nodes.length, edges).map((part) => layers(part, nodes));
+export function layout({ nodes, edges }, availableWidth) {
+  const parts = connectedComponents(nodes.length, edges).map((part) => layers(part, nodes));
   const columns = parts.map((part) => part.columns);
-  const most = Math.max(1, Math.floor((room + GAP) / NARROW));
-  const widest = Math.max(1, ...columns.filter((it) => it <= most));
+  const maxColumns = Math.max(1, Math.floor((availableWidth + GAP) / MIN_PITCH));
+  const widest = Math.max(1, ...columns.filter((it) => it <= maxColumns));
   const pitch = Math.min(
-    WIDE,
-    (room + GAP) / Math.min(most, Math.max(widest, columns.some((it) => it > most) ? most : 1)),
+    MAX_PITCH,
+    (availableWidth + GAP) /
+      Math.min(maxColumns, Math.max(widest, columns.some((it) => it > maxColumns) ? maxColumns : 1)),
   );
-  const width = Math.min(pitch, room) - GAP;
+  const width = Math.min(pitch, availableWidth) - GAP;
   /** @type {Box[]} */
   const boxes = new Array(nodes.length);
   let [left, top, shelf] = [0, 0, 0];
   for (const part of parts) {
-    const isWide = part.columns > most;
-    const placed = isWide ? wrapped(part, most, pitch) : plain(part, pitch);
-    if (left > 0 && left + placed.width > room + GAP + 1) [left, top, shelf] = [0, top + shelf, 0];
+    const isWide = part.columns > maxColumns;
+    const placed = isWide ? wrapped(part, maxColumns, pitch) : unwrapped(part, pitch);
+    if (left > 0 && left + placed.width > availableWidth + GAP + 1) [left, top, shelf] = [0, top + shelf, 0];
     for (const { node, x, y } of placed.places) boxes[node] = { left: left + x, top: top + y };
     left += placed.width;
     shelf = Math.max(shelf, placed.height);
@@ -42,17 +43,18 @@ export function layout({ nodes, edges }, room) {
 }
 
 /**
- * Lines between boxes that go around all others: one that went behind a box would seem to end there.
+ * Returns a function that routes an edge around other nodes. An edge that passed behind a node would appear
+ * to end at that node.
  * @param {{boxes: Box[], width: number}} laid
- * @returns {(above: Box, below: Box) => string} a path of SVG
+ * @returns {(above: Box, below: Box) => string} SVG path data
  */
-export function ways({ boxes, width }) {
+export function edgeRouter({ boxes, width }) {
   const tops = [...new Set(boxes.map((box) => box.top))].sort((a, b) => a - b);
   const rows = tops.map((top) => ({ top, row: boxes.filter((box) => box.top === top) }));
   return (above, below) => {
     const end = below.left + width / 2;
     let [x, y] = [above.left + width / 2, above.top + BOX_HEIGHT];
-    // Folded boxes may require each other.
+    // Folded nodes can depend on each other, so an edge may point upwards or sideways.
     if (below.top <= above.top) return `M${x} ${y - BOX_HEIGHT / 2}L${end} ${below.top + BOX_HEIGHT / 2}`;
     const curve = (/** @type {number} */ left, /** @type {number} */ top) =>
       `C${x} ${(y + top) / 2} ${left} ${(y + top) / 2} ${left} ${top}`;
@@ -70,11 +72,11 @@ export function ways({ boxes, width }) {
 }
 
 /**
- * Edges that say more than the others do together: what is required anyway, by way of something else, needs no line.
+ * Computes the transitive reduction: an edge that is implied by a longer path is not drawn.
  * @param {Overview} overview
- * @returns {Set<number>} their places in the list
+ * @returns {Set<number>} indices of the edges to draw
  */
-export function telling({ nodes, edges }) {
+export function transitiveReduction({ nodes, edges }) {
   /** @type {number[][]} */
   const below = nodes.map(() => []);
   for (const { from, to } of edges) below[from]?.push(to);
@@ -89,11 +91,11 @@ export function telling({ nodes, edges }) {
 }
 
 /**
- * The parts of a graph that have nothing to do with each other, the largest first.
+ * Returns the graph's connected components, largest first.
  * @param {number} count
  * @param {{from: number, to: number}[]} edges
  */
-function connected(count, edges) {
+function connectedComponents(count, edges) {
   const parent = Array.from({ length: count }, (_, at) => at);
   const root = (/** @type {number} */ at) => {
     while (parent[at] !== at) at = parent[at] = parent[parent[at]];
@@ -117,14 +119,14 @@ function connected(count, edges) {
  */
 function layers(part, nodes) {
   /** @type {Map<number, number[]>} */
-  const known = new Map();
+  const layersByY = new Map();
   for (const node of part) {
     const y = Math.round(nodes[node].y * 100);
-    const layer = known.get(y);
+    const layer = layersByY.get(y);
     if (layer) layer.push(node);
-    else known.set(y, [node]);
+    else layersByY.set(y, [node]);
   }
-  const layers = [...known.entries()].sort(([a], [b]) => a - b).map(([, layer]) => layer);
+  const layers = [...layersByY.entries()].sort(([a], [b]) => a - b).map(([, layer]) => layer);
   const x = (/** @type {number} */ node) => nodes[node].x;
   let step = Infinity;
   for (const layer of layers) {
@@ -134,7 +136,7 @@ function layers(part, nodes) {
   const xs = part.map(x);
   const first = Math.min(...xs);
   const last = Math.max(...xs);
-  // One column may hold nodes that stand a little beside each other.
+  // Nodes with slightly different x coordinates may share a column.
   step = Number.isFinite(step) ? Math.max(step, 0.5) : Math.max(1, last - first);
   return {
     layers,
@@ -144,11 +146,11 @@ function layers(part, nodes) {
 }
 
 /**
- * As the member has placed them.
+ * Places nodes at the positions that the member computed.
  * @param {ReturnType<typeof layers>} part
  * @param {number} pitch
  */
-function plain(part, pitch) {
+function unwrapped(part, pitch) {
   const places = part.layers.flatMap((layer, row) =>
     layer.map((node) => ({ node, x: part.column(node) * pitch, y: row * LAYER })),
   );
@@ -156,40 +158,41 @@ function plain(part, pitch) {
 }
 
 /**
- * In as many rows as each layer takes. Every other row is shifted by half a box, so that lines come through.
+ * Wraps each layer onto as many rows as needed. Alternate rows are offset by half a node to leave space for
+ * edges.
  * @param {ReturnType<typeof layers>} part
- * @param {number} most
+ * @param {number} maxColumns
  * @param {number} pitch
  */
-function wrapped(part, most, pitch) {
+function wrapped(part, maxColumns, pitch) {
   const places = [];
   let y = 0;
   for (const layer of part.layers) {
-    const rows = inRows(layer, most);
+    const rows = inRows(layer, maxColumns);
     const widest = Math.max(...rows.map((row) => row.length));
     for (const [at, row] of rows.entries()) {
       const isShifted = at % 2 === 1;
       const free = widest - (isShifted ? 1 : 0) - row.length;
-      const left = (most - widest) / 2 + (isShifted ? 0.5 : 0) + Math.floor(free / 2);
-      places.push(...row.map((node, place) => ({ node, x: (left + place) * pitch, y: y + at * ROW })));
+      const left = (maxColumns - widest) / 2 + (isShifted ? 0.5 : 0) + Math.floor(free / 2);
+      places.push(...row.map((node, column) => ({ node, x: (left + column) * pitch, y: y + at * ROW })));
     }
     y += (rows.length - 1) * ROW + LAYER;
   }
-  return { places, width: most * pitch, height: y };
+  return { places, width: maxColumns * pitch, height: y };
 }
 
 /**
- * Rows of nearly the same length, of which every other one has a box less.
+ * Splits a layer into rows of similar length. Alternate rows have one node fewer.
  * @param {number[]} layer
- * @param {number} most
+ * @param {number} maxColumns
  */
-function inRows(layer, most) {
-  const room = (/** @type {number} */ rows, /** @type {number} */ widest) =>
+function inRows(layer, maxColumns) {
+  const capacity = (/** @type {number} */ rows, /** @type {number} */ widest) =>
     rows * widest - Math.floor(rows / 2);
   let count = 1;
-  while (room(count, most) < layer.length) count++;
-  let widest = most;
-  while (widest > 1 && room(count, widest - 1) >= layer.length) widest--;
+  while (capacity(count, maxColumns) < layer.length) count++;
+  let widest = maxColumns;
+  while (widest > 1 && capacity(count, widest - 1) >= layer.length) widest--;
   /** @type {number[][]} */
   const rows = [];
   for (let from = 0; from < layer.length;) {

@@ -1,11 +1,13 @@
-// What differs between two texts, line by line.
+// Line-based diff of two strings.
 
 import { el } from "./dom.js";
 
-/** Longer texts are shown one after the other: the search takes as many steps as both lengths multiplied. */
-const LINES = 1500;
-/** Lines around a change that say where it is. */
-const AROUND = 2;
+/**
+ * Maximum number of lines to diff. The algorithm is quadratic, so longer inputs are shown as fully replaced.
+ */
+const MAX_LINES = 1500;
+/** Number of context lines around each change. */
+const CONTEXT_LINES = 2;
 
 /** @typedef {{sign: " " | "-" | "+", text: string}} Line */
 
@@ -21,10 +23,10 @@ function compare(before, after) {
   let end = 0;
   while (end < a.length - start && end < b.length - start && a[a.length - 1 - end] === b[b.length - 1 - end])
     end++;
-  const same = (/** @type {string[]} */ lines) =>
+  const unchanged = (/** @type {string[]} */ lines) =>
     lines.map((text) => /** @type {Line} */ ({ sign: " ", text }));
   const [x, y] = [a.slice(start, a.length - end), b.slice(start, b.length - end)];
-  return [...same(a.slice(0, start)), ...middle(x, y), ...same(a.slice(a.length - end))];
+  return [...unchanged(a.slice(0, start)), ...diffLines(x, y), ...unchanged(a.slice(a.length - end))];
 }
 
 /**
@@ -32,11 +34,11 @@ function compare(before, after) {
  * @param {string[]} b
  * @returns {Line[]}
  */
-function middle(a, b) {
-  const gone = (/** @type {string} */ text) => /** @type {Line} */ ({ sign: "-", text });
-  const come = (/** @type {string} */ text) => /** @type {Line} */ ({ sign: "+", text });
-  if (a.length > LINES || b.length > LINES) return [...a.map(gone), ...b.map(come)];
-  // The longest common part of what begins at each pair of lines.
+function diffLines(a, b) {
+  const removed = (/** @type {string} */ text) => /** @type {Line} */ ({ sign: "-", text });
+  const added = (/** @type {string} */ text) => /** @type {Line} */ ({ sign: "+", text });
+  if (a.length > MAX_LINES || b.length > MAX_LINES) return [...a.map(removed), ...b.map(added)];
+  // Length of the longest common subsequence for each pair of suffixes.
   const width = b.length + 1;
   const common = new Uint16Array((a.length + 1) * width);
   for (let i = a.length - 1; i >= 0; i--)
@@ -51,8 +53,8 @@ function middle(a, b) {
     const at = i * width + j;
     if (i < a.length && j < b.length && a[i] === b[j]) (lines.push({ sign: " ", text: a[i] }), i++, j++);
     else if (j >= b.length || (i < a.length && common[at + width] >= common[at + 1]))
-      lines.push(gone(a[i++]));
-    else lines.push(come(b[j++]));
+      lines.push(removed(a[i++]));
+    else lines.push(added(b[j++]));
   }
   return lines;
 }
@@ -61,13 +63,13 @@ function middle(a, b) {
  * @param {string} before
  * @param {string} after
  */
-export function difference(before, after) {
+export function renderDiff(before, after) {
   const lines = compare(before, after);
-  // A text ends with a line's end, and no line comes after that.
+  // Drop the empty element that follows a trailing newline.
   const last = lines.at(-1);
   if (last?.sign === " " && last.text === "") lines.pop();
   const isNear = lines.map((_, at) =>
-    lines.slice(Math.max(0, at - AROUND), at + AROUND + 1).some((it) => it.sign !== " "),
+    lines.slice(Math.max(0, at - CONTEXT_LINES), at + CONTEXT_LINES + 1).some((it) => it.sign !== " "),
   );
   const shown = lines.flatMap(({ sign, text }, at) => {
     if (!isNear[at]) return at === 0 || isNear[at - 1] ? [el("span", { class: "skipped" }, "…\n")] : [];

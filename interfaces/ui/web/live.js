@@ -1,50 +1,53 @@
-// What is told again whenever it changes, for as long as somebody looks.
+// Streaming and polling helpers that keep a page up to date while it is visible.
 
-import { CallError, SILENCE_MS, stream, wordsOf } from "./api.js";
-import { el, put } from "./dom.js";
+import { CallError, IDLE_TIMEOUT_MS, stream, errorMessage } from "./api.js";
+import { el, render } from "./dom.js";
 
-const PAUSE_MS = 250;
-const LONGEST_PAUSE_MS = 4000;
-/** A browser has six connections to a member for all its tabs: one that nobody sees gives its own back. */
-const UNSEEN_FOR_MS = 5000;
+const MIN_BACKOFF_MS = 250;
+const MAX_BACKOFF_MS = 4000;
+/**
+ * A hidden tab controller its stream after this delay, because all tabs share the browser's six connections per
+ * host.
+ */
+const HIDDEN_TIMEOUT_MS = 5000;
 
 /**
- * What is not told now, and why.
+ * The error message of each subscription that is currently disconnected.
  * @type {Map<object, string>}
  */
-const broken = new Map();
+const disconnected = new Map();
 
 /**
- * @param {object} what
- * @param {string} why empty: it is told again
+ * @param {object} subscription
+ * @param {string} message error message; empty once reconnected
  */
-function say(what, why) {
-  if (why === (broken.get(what) ?? "")) return;
-  if (why) broken.set(what, why);
-  else broken.delete(what);
-  const place = document.getElementById("live");
-  const [reason] = broken.values();
-  document.documentElement.classList.toggle("is-cut", broken.size > 0);
-  if (place) put(place, reason ? el("span", {}, `Not live: ${reason}. Trying again.`) : null);
+function setConnectionError(subscription, message) {
+  if (message === (disconnected.get(subscription) ?? "")) return;
+  if (message) disconnected.set(subscription, message);
+  else disconnected.delete(subscription);
+  const banner = document.getElementById("live");
+  const [reason] = disconnected.values();
+  document.documentElement.classList.toggle("is-cut", disconnected.size > 0);
+  if (banner) render(banner, reason ? el("span", {}, `Disconnected: ${reason}. Reconnecting…`) : null);
 }
 
 /**
- * Says why something is tried again. A refusal that stays is thrown, and then nothing is tried any more.
- * @param {object} what
+ * Shows a transient error in the connection banner. Rethrows a permanent error, which ends the retries.
+ * @param {object} subscription
  * @param {unknown} error
  */
-function failed(what, error) {
-  const isPassing = error instanceof CallError && error.isPassing;
-  say(what, isPassing ? wordsOf(error) : "");
-  if (!isPassing) throw error;
+function handleError(subscription, error) {
+  const isTransient = error instanceof CallError && error.isTransient;
+  setConnectionError(subscription, isTransient ? errorMessage(error) : "");
+  if (!isTransient) throw error;
 }
 
 /** @param {AbortSignal} signal */
-function seen(signal) {
+function untilVisible(signal) {
   if (!document.hidden) return Promise.resolve();
   return new Promise((done) => {
-    const look = () => (document.hidden ? undefined : done(undefined));
-    document.addEventListener("visibilitychange", look, { signal });
+    const onVisibilityChange = () => (document.hidden ? undefined : done(undefined));
+    document.addEventListener("visibilitychange", onVisibilityChange, { signal });
     signal.addEventListener("abort", done, { once: true });
   });
 }
@@ -57,7 +60,8 @@ export function sleep(ms, signal) {
   return new Promise((done) => {
     const wake = () => {
       clearTimeout(timer);
-      // A page may be open for days, and sleeps several times a second.
+      // Remove the listener to avoid a leak: a page may stay open for days and sleeps several times per
+      // second.
       signal.removeEventListener("abort", wake);
       done(undefined);
     };
@@ -67,79 +71,81 @@ export function sleep(ms, signal) {
 }
 
 /**
- * Follows a stream that gives signs of life, and begins it again where it was cut off. Ends with the signal, or with a refusal that stays.
+ * Follows a stream that sends heartbeats, and reconnects after an interruption. Stops when `signal` is
+ * aborted or on a permanent error.
  * @param {string} method
  * @param {() => object} request
  * @param {AbortSignal} signal
- * @param {(message: any) => void} each
+ * @param {(message: any) => void} onMessage
  */
-export async function follow(method, request, signal, each) {
-  const me = {};
-  let pause = PAUSE_MS;
-  signal.addEventListener("abort", () => say(me, ""), { once: true });
+export async function follow(method, request, signal, onMessage) {
+  const subscription = {};
+  let delayMs = MIN_BACKOFF_MS;
+  signal.addEventListener("abort", () => setConnectionError(subscription, ""), { once: true });
   while (!signal.aborted) {
-    await seen(signal);
-    const cut = new AbortController();
-    const end = () => cut.abort();
+    await untilVisible(signal);
+    const connection = new AbortController();
+    const end = () => connection.abort();
     signal.addEventListener("abort", end, { once: true });
     let timer = 0;
     const hide = () => {
       clearTimeout(timer);
-      if (document.hidden) timer = window.setTimeout(end, UNSEEN_FOR_MS);
+      if (document.hidden) timer = window.setTimeout(end, HIDDEN_TIMEOUT_MS);
     };
-    document.addEventListener("visibilitychange", hide, { signal: cut.signal });
-    // A page that is kept for the Back button keeps its connection, and its timers stand still.
-    addEventListener("pagehide", end, { signal: cut.signal });
+    document.addEventListener("visibilitychange", hide, { signal: connection.signal });
+    // A page in the back/forward cache keeps its connection open while its timers are frozen.
+    addEventListener("pagehide", end, { signal: connection.signal });
     try {
-      for await (const message of stream(method, [request()], cut.signal, SILENCE_MS)) {
+      for await (const message of stream(method, [request()], connection.signal, IDLE_TIMEOUT_MS)) {
         if (signal.aborted) return;
-        say(me, "");
-        pause = PAUSE_MS;
-        each(message);
+        setConnectionError(subscription, "");
+        delayMs = MIN_BACKOFF_MS;
+        onMessage(message);
       }
     } catch (error) {
       if (signal.aborted) return;
-      if (!cut.signal.aborted) failed(me, error);
+      if (!connection.signal.aborted) handleError(subscription, error);
     } finally {
       signal.removeEventListener("abort", end);
-      cut.abort();
+      connection.abort();
     }
-    await sleep(pause, signal);
-    pause = Math.min(2 * pause, LONGEST_PAUSE_MS);
+    await sleep(delayMs, signal);
+    delayMs = Math.min(2 * delayMs, MAX_BACKOFF_MS);
   }
 }
 
 /**
- * Does something again and again while somebody looks. It says how long to wait until the next time, in milliseconds.
+ * Calls `task` repeatedly while the page is visible. `task` returns the delay before the next call, in
+ * milliseconds.
  * @param {AbortSignal} signal
- * @param {() => Promise<number>} ask
+ * @param {() => Promise<number>} task
  */
-export async function repeat(signal, ask) {
-  const me = {};
-  signal.addEventListener("abort", () => say(me, ""), { once: true });
+export async function poll(signal, task) {
+  const subscription = {};
+  signal.addEventListener("abort", () => setConnectionError(subscription, ""), { once: true });
   while (!signal.aborted) {
-    await seen(signal);
+    await untilVisible(signal);
     if (signal.aborted) return;
-    let pause = 2000;
+    let delayMs = 2000;
     try {
-      pause = await ask();
-      say(me, "");
+      delayMs = await task();
+      setConnectionError(subscription, "");
     } catch (error) {
       if (signal.aborted) return;
-      failed(me, error);
+      handleError(subscription, error);
     }
-    await sleep(pause, signal);
+    await sleep(delayMs, signal);
   }
 }
 
 /**
- * Does something once, and begins again as long as the member does not answer.
+ * Runs `task` until it succeeds, retrying on transient errors.
  * @param {AbortSignal} signal
- * @param {() => Promise<unknown>} ask
+ * @param {() => Promise<unknown>} task
  */
-export async function insist(signal, ask) {
+export async function retry(signal, task) {
   if (signal.aborted) return;
   const done = new AbortController();
   signal.addEventListener("abort", () => done.abort(), { signal: done.signal });
-  await repeat(done.signal, () => ask().then(() => (done.abort(), 0))).finally(() => done.abort());
+  await poll(done.signal, () => task().then(() => (done.abort(), 0))).finally(() => done.abort());
 }

@@ -1,14 +1,14 @@
-// What the commands or the process of a resource print, as it comes.
+// Tails the output of a resource's commands or process.
 
 import { call, CallError, Code } from "./api.js";
-import { el, put } from "./dom.js";
-import { repeat } from "./live.js";
+import { el, render } from "./dom.js";
+import { poll } from "./live.js";
 
-const PAUSE_MS = 1500;
-/** Characters that stay on the page. */
-const KEPT = 400_000;
-/** Colours, and the erasing of a line: written out, they would hide the words. */
-const FOR_TERMINALS = /\u001b\[[0-9;]*[mK]/g;
+const POLL_INTERVAL_MS = 1500;
+/** Maximum number of characters to keep on the page. */
+const MAX_CHARACTERS = 400_000;
+/** ANSI colour and erase-line sequences, which would clutter the log if they were shown escaped. */
+const ANSI_ESCAPES = /\u001b\[[0-9;]*[mK]/g;
 
 /**
  * @param {{namespace: string, name: string}} stack
@@ -27,51 +27,55 @@ export function log(stack, resource, signal) {
   const problem = el("p", { class: "hint" });
   const element = el("div", { hidden: true }, el("h3", {}, "Log"), problem, text);
   let after = "";
-  let isLong = false;
+  let isTruncated = false;
   let isDue = true;
 
   async function read() {
-    const told = await call("Resources/Logs", { stack, name: resource, after, whole_lines: true }, signal);
-    after = told.end;
-    if (!told.text) return;
+    const response = await call(
+      "Resources/Logs",
+      { stack, name: resource, after, whole_lines: true },
+      signal,
+    );
+    after = response.end;
+    if (!response.text) return;
     const isAtEnd = text.scrollTop + text.clientHeight >= text.scrollHeight - 8;
     element.hidden = text.hidden = false;
-    text.append(el("span", {}, told.text.replace(FOR_TERMINALS, "").replace(/\r\n?/g, "\n")));
-    while ((text.textContent?.length ?? 0) > KEPT && text.childNodes.length > 1) {
+    text.append(el("span", {}, response.text.replace(ANSI_ESCAPES, "").replace(/\r\n?/g, "\n")));
+    while ((text.textContent?.length ?? 0) > MAX_CHARACTERS && text.childNodes.length > 1) {
       text.firstChild?.remove();
-      isLong = true;
+      isTruncated = true;
     }
-    text.classList.toggle("is-cut", isLong);
+    text.classList.toggle("is-cut", isTruncated);
     if (isAtEnd) text.scrollTop = text.scrollHeight;
   }
 
-  /** @param {string} why the log can't be read; empty: it can */
-  function tell(why) {
-    put(problem, why);
-    element.hidden = text.hidden && !why;
+  /** @param {string} message error message; empty if the log is readable */
+  function showError(message) {
+    render(problem, message);
+    element.hidden = text.hidden && !message;
   }
 
-  repeat(signal, async () => {
-    if (!isDue) return PAUSE_MS;
+  poll(signal, async () => {
+    if (!isDue) return POLL_INTERVAL_MS;
     isDue = false;
     try {
       await read();
       isDue = true;
-      tell("");
+      showError("");
     } catch (error) {
       if (!(error instanceof CallError)) throw error;
-      // Most types print nothing, and the others nothing before they start.
-      const isNone = error.code === Code.NOT_FOUND;
-      isDue ||= !isNone;
-      // With another host gone, the rest of the page is still live.
-      if (error.isPassing && error.reason !== "host_unreachable") throw error;
-      tell(isNone ? "" : error.message);
+      // Most resource types have no log, and the others have none until they start.
+      const isMissing = error.code === Code.NOT_FOUND;
+      isDue ||= !isMissing;
+      // An unreachable remote host affects only the log, so do not mark the whole page as disconnected.
+      if (error.isTransient && error.reason !== "host_unreachable") throw error;
+      showError(isMissing ? "" : error.message);
     }
-    return PAUSE_MS;
+    return POLL_INTERVAL_MS;
   });
   return {
     element,
-    /** Where there was no log, there may be one now. */
+    /** Resumes polling, because a log may exist by now. */
     wake: () => void (isDue = true),
   };
 }

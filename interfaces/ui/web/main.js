@@ -1,39 +1,40 @@
-// The frame of all pages: who looks, which page is shown, and where the focus goes.
+// Application shell: authentication, routing and focus management.
 
 import { call, CallError, Code } from "./api.js";
 import { changePage } from "./change.js";
 import { clusterPage } from "./cluster.js";
-import { dropQuestion } from "./dialog.js";
-import { el, put } from "./dom.js";
-import { repeat } from "./live.js";
-import { notice, refusal } from "./notice.js";
-import { begin, read } from "./route.js";
-import { inWords, isSignedIn, learn, signIn, signOut } from "./session.js";
+import { closeDialog } from "./dialog.js";
+import { el, render } from "./dom.js";
+import { poll } from "./live.js";
+import { notice, errorView } from "./notice.js";
+import { startRouter, parseRoute } from "./route.js";
+import { authMethod, displayName, isSignedIn, loadIdentity, signIn, signOut } from "./session.js";
 import { signInPage } from "./sign_in.js";
 import { stackPage } from "./stack.js";
 import { stacksPage } from "./stacks.js";
 
-/** @typedef {import("./route.js").Place} Place */
+/** @typedef {import("./route.js").Route} Route */
 /**
- * What a page gives: its name and content, and `move` if it can go to another place by itself.
- * @typedef {{title: string, element: HTMLElement, move?: (place: Place) => string | null}} Page
+ * A rendered page. `move` handles a route change in place and returns the new title, or `null` if the route
+ * needs a different page.
+ * @typedef {{title: string, element: HTMLElement, move?: (place: Route) => string | null}} Page
  */
 
 const main = /** @type {HTMLElement} */ (document.getElementById("main"));
 
-const ALARMS_PAUSE_MS = 20_000;
+const ALARM_POLL_INTERVAL_MS = 20_000;
 let isWatching = false;
 
-/** @type {{page: Page, closes: AbortController} | null} */
+/** @type {{page: Page, controller: AbortController} | null} */
 let current = null;
 
 /**
- * @param {Place} place
+ * @param {Route} route
  * @param {AbortSignal} signal
  * @returns {Page}
  */
-function open(place, signal) {
-  switch (place.page) {
+function open(route, signal) {
+  switch (route.page) {
     case "stacks":
       return stacksPage(signal);
     case "cluster":
@@ -41,126 +42,138 @@ function open(place, signal) {
     case "new":
       return changePage(signal);
     case "stack":
-      return stackPage(place, signal);
+      return stackPage(route, signal);
     case "none":
-      return { title: "No such page", element: el("h1", { tabindex: "-1" }, "There is no such page") };
+      return { title: "Page not found", element: el("h1", { tabindex: "-1" }, "Page not found") };
   }
 }
 
 function show() {
-  dropQuestion();
-  const place = read(location.pathname);
+  closeDialog();
+  const route = parseRoute(location.pathname);
   for (const link of document.querySelectorAll("header nav a")) {
-    const isHere =
+    const isCurrent =
       link.getAttribute("data-page") ===
-      (place.page === "stack" || place.page === "new" ? "stacks" : place.page);
-    if (isHere) link.setAttribute("aria-current", "page");
+      (route.page === "stack" || route.page === "new" ? "stacks" : route.page);
+    if (isCurrent) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
   }
-  const title = current?.page.move?.(place);
+  const title = current?.page.move?.(route);
   if (title) {
     document.title = `${title} · Anneal`;
     return;
   }
-  // Whoever has just signed in had the focus in what is replaced now.
+  // After sign-in, the focus is inside the form that is about to be replaced.
   const isFirst = !current && !main.contains(document.activeElement);
-  current?.closes.abort();
-  const closes = new AbortController();
-  const page = open(place, closes.signal);
-  current = { page, closes };
+  current?.controller.abort();
+  const controller = new AbortController();
+  const page = open(route, controller.signal);
+  current = { page, controller };
   document.title = `${page.title} · Anneal`;
   main.replaceChildren(page.element);
   if (isFirst) return;
   scrollTo(0, 0);
-  // So that a screen reader says where one is now, and the next Tab goes on from there.
+  // Focus the heading, so that screen readers announce the new page and tabbing continues from it.
   const heading = /** @type {HTMLElement | null} */ (main.querySelector("h1"));
   (heading ?? main).focus({ preventScroll: true });
 }
 
-/** @param {string} why */
-function askWho(why) {
-  dropQuestion();
-  current?.closes.abort();
+/** @param {string} message */
+function showSignIn(message) {
+  closeDialog();
+  current?.controller.abort();
   current = null;
   document.title = "Sign in · Anneal";
   document.getElementById("who")?.replaceChildren();
-  main.replaceChildren(signInPage(why, start));
+  main.replaceChildren(signInPage(message, start));
   main.querySelector("h1")?.focus();
 }
 
 /**
- * Whether a code is to be used. Somebody who is known has none to use, or may have been sent that of somebody else, who would see
- * whatever is done from then on.
+ * Decides whether to redeem a sign-in code. A user who is already authenticated must confirm, because the
+ * code may belong to another person, who could then see everything done in the session.
  * @param {string} code
  */
-async function wants(code) {
-  const who = await learn().catch(() => null);
-  if (!code || who?.known_by === "user" || who?.known_by === "nothing") return false;
-  return !who || confirm(`You are ${inWords(who)}. Go on as whoever has given you this address?`);
+async function shouldRedeem(code) {
+  const identity = await loadIdentity().catch(() => null);
+  if (!code || identity?.known_by === "user" || identity?.known_by === "nothing") return false;
+  return (
+    !identity ||
+    confirm(
+      `You are signed in as ${displayName(identity)}. Switch to the identity of the person who created this link?`,
+    )
+  );
 }
 
 async function start() {
   const code = new URLSearchParams(location.hash.slice(1)).get("code");
-  let refused = "";
+  let signInError = "";
   if (code) {
-    // It is good for once, and belongs into no history.
+    // Keep the single-use code out of the browser history.
     history.replaceState(null, "", location.pathname + location.search);
-    if (await wants(code)) refused = await signIn({ code });
+    if (await shouldRedeem(code)) signInError = await signIn({ code });
   }
   try {
-    const who = await learn();
-    const leave = async () => {
+    const identity = await loadIdentity();
+    const onSignOut = async () => {
       await signOut();
       location.reload();
     };
-    const place = /** @type {HTMLElement} */ (document.getElementById("who"));
-    const out = isSignedIn() ? el("button", { class: "quiet", click: leave }, "Sign out") : null;
-    put(place, el("bdi", { title: `known by ${who.known_by}` }, inWords(who)), out);
+    const container = /** @type {HTMLElement} */ (document.getElementById("who"));
+    const signOutButton = isSignedIn()
+      ? el("button", { class: "quiet", click: onSignOut }, "Sign out")
+      : null;
+    render(
+      container,
+      el("bdi", { title: `Authentication: ${authMethod(identity)}` }, displayName(identity)),
+      signOutButton,
+    );
   } catch (error) {
-    if (error instanceof CallError && error.code === Code.UNKNOWN_CALLER) return askWho(refused);
-    main.replaceChildren(refusal(error), el("p", { class: "empty" }, "This page asks again by itself."));
+    if (error instanceof CallError && error.code === Code.UNKNOWN_CALLER) return showSignIn(signInError);
+    main.replaceChildren(errorView(error), el("p", { class: "empty" }, "Retrying automatically…"));
     setTimeout(start, 2000);
     return;
   }
-  if (refused) notice(refused, true);
+  if (signInError) notice(signInError, true);
   show();
   watchAlarms();
 }
 
-/** Wherever one is, it is said that the cluster needs somebody. */
+/** Polls the cluster's alarms and shows their count in the header of every page. */
 function watchAlarms() {
   if (isWatching) return;
   isWatching = true;
   const link = /** @type {Element} */ (document.querySelector('header [data-page="cluster"]'));
-  repeat(new AbortController().signal, async () => {
+  poll(new AbortController().signal, async () => {
     const { alarms } = await call("Cluster/Status", { local: true });
-    const many = alarms.length;
-    const mark = el(
+    const alarmCount = alarms.length;
+    const alarmBadge = el(
       "span",
       { class: "alarm" },
-      many,
-      el("span", { class: "unseen" }, many === 1 ? " alarm" : " alarms"),
+      alarmCount,
+      el("span", { class: "unseen" }, alarmCount === 1 ? " alarm" : " alarms"),
     );
-    put(link, "Cluster", many > 0 ? mark : null);
-    return ALARMS_PAUSE_MS;
+    render(link, "Cluster", alarmCount > 0 ? alarmBadge : null);
+    return ALARM_POLL_INTERVAL_MS;
   }).catch(() => (isWatching = false));
 }
 
 window.addEventListener("unhandledrejection", ({ reason }) => {
   if (reason instanceof DOMException && reason.name === "AbortError") return;
-  if (reason instanceof CallError && reason.code === Code.UNKNOWN_CALLER) askWho("Your session has ended.");
+  if (reason instanceof CallError && reason.code === Code.UNKNOWN_CALLER)
+    showSignIn("Your session has ended.");
   else notice(reason instanceof Error ? reason.message : String(reason), true);
 });
 
-window.addEventListener("signed-out", () => askWho("Your session has ended."));
+window.addEventListener("signed-out", () => showSignIn("Your session has ended."));
 
-// Followed as a link it would be a step in the history, and the page would be made anew.
+// Following the link would add a history entry and re-render the page.
 document.querySelector(".skip")?.addEventListener("click", (event) => {
   event.preventDefault();
   main.focus();
 });
 
-begin(show);
-// An address with a code, opened where these pages are shown already.
+startRouter(show);
+// Handles a sign-in URL that is opened in a tab where the UI is already loaded.
 window.addEventListener("hashchange", () => location.hash.startsWith("#code=") && start());
 start();

@@ -1,67 +1,67 @@
-// What became of something that somebody has just asked for, and what went wrong.
+// Toast notifications and error messages.
 
-import { CallError, Code, wordsOf } from "./api.js";
+import { CallError, Code, errorMessage } from "./api.js";
 import { el } from "./dom.js";
 
-const SHOWN_MS = 6000;
+const TOAST_DURATION_MS = 6000;
 
-/** Said at once by screen readers; a mistake stays until it was read. */
-const place = el("div", { class: "notices", role: "status", "aria-live": "polite" });
-document.body.append(place);
+/** Live region for toasts, announced by screen readers. Errors stay until they are dismissed. */
+const container = el("div", { class: "notices", role: "status", "aria-live": "polite" });
+document.body.append(container);
 
 /**
  * @param {string} text
- * @param {boolean} [isProblem]
+ * @param {boolean} [isError]
  */
-export function notice(text, isProblem = false) {
+export function notice(text, isError = false) {
   const remove = () => note.remove();
   const close = el("button", { class: "quiet", "aria-label": "Close", click: remove }, "×");
   /** @type {HTMLElement} */
-  const note = el("div", { class: isProblem ? "notice is-problem" : "notice" }, el("p", {}, text), close);
-  // What went well is over with the next thing.
-  for (const old of place.querySelectorAll(".notice:not(.is-problem)")) old.remove();
-  place.append(note);
-  while (place.children.length > 4) place.firstElementChild?.remove();
-  if (!isProblem) setTimeout(remove, SHOWN_MS);
+  const note = el("div", { class: isError ? "notice is-problem" : "notice" }, el("p", {}, text), close);
+  // A new toast replaces earlier success messages.
+  for (const old of container.querySelectorAll(".notice:not(.is-problem)")) old.remove();
+  container.append(note);
+  while (container.children.length > 4) container.firstElementChild?.remove();
+  if (!isError) setTimeout(remove, TOAST_DURATION_MS);
 }
 
 /**
- * Says that something takes a while, if it does.
+ * Shows a progress toast if `work` takes longer than 500 ms.
  * @template T
  * @param {Promise<T>} work
  */
-export function patiently(work) {
-  const timer = setTimeout(() => notice("This takes a moment."), 500);
+export function withProgressNotice(work) {
+  const timer = setTimeout(() => notice("Working…"), 500);
   return work.finally(() => clearTimeout(timer));
 }
 
 /**
- * Does what a button is for, and says what became of it.
- * @param {() => Promise<unknown>} act
- * @param {string} done
+ * Runs a button's action and reports success or failure in a toast.
+ * @param {() => Promise<unknown>} action
+ * @param {string} successMessage
  */
-export async function perform(act, done) {
+export async function perform(action, successMessage) {
   try {
-    await patiently(act());
-    notice(done);
+    await withProgressNotice(action());
+    notice(successMessage);
   } catch (error) {
-    notice(wordsOf(error), true);
+    notice(errorMessage(error), true);
   }
 }
 
 /**
- * In place of what could not be shown.
+ * Renders an error in place of content that failed to load.
  * @param {unknown} error
  */
-export function refusal(error) {
+export function errorView(error) {
   const code = error instanceof CallError ? error.code : 0;
-  // The frame asks who it is.
+  // `main.js` handles this event by showing the sign-in page.
   if (code === Code.UNKNOWN_CALLER) dispatchEvent(new Event("signed-out"));
-  const advice = code === Code.FORBIDDEN && "Somebody with the role admin can give you a token for more.";
+  const advice = code === Code.FORBIDDEN && "Ask an administrator for a token with the required role.";
   return el(
     "div",
     { class: "refusal", role: "alert" },
-    el("p", {}, wordsOf(error)),
+    el("p", {}, errorMessage(error)),
     advice ? el("p", { class: "hint" }, advice) : null,
   );
 }

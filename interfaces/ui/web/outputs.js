@@ -1,19 +1,19 @@
-// What a stack gives to others, the parameters that it was given, and its template.
+// The Outputs tab: a stack's outputs, parameters, options and template.
 
 import { call } from "./api.js";
-import { el, put } from "./dom.js";
-import { insist } from "./live.js";
-import { refusal } from "./notice.js";
-import { may } from "./session.js";
-import { wholeText } from "./submission.js";
-import { duration, name, output as shownOutput, plain, value } from "./words.js";
+import { el, render } from "./dom.js";
+import { retry } from "./live.js";
+import { errorView } from "./notice.js";
+import { hasRole } from "./session.js";
+import { downloadText } from "./submission.js";
+import { duration, name, output as renderOutput, displayLabel, value } from "./words.js";
 
 /** @typedef {import("./types.js").Stack} Stack */
 
-/** Of a longer template the rest is in the file. */
-const SHOWN = 200_000;
-/** The template of more resources may have many megabytes, and is read only for whoever asks. */
-const LARGE = 3000;
+/** Maximum number of template characters to display. The download is always complete. */
+const MAX_TEMPLATE_CHARACTERS = 200_000;
+/** Above this many resources, the template may be many megabytes and is loaded only on request. */
+const LARGE_STACK_RESOURCES = 3000;
 
 /**
  * @param {import("./stack.js").Context} context
@@ -23,27 +23,27 @@ export function outputsView({ ref, signal }) {
   let revision = -1;
   let status = "";
   let show_secrets = false;
-  /** The address under which the template is saved. */
-  let file = "";
-  signal.addEventListener("abort", () => URL.revokeObjectURL(file), { once: true });
+  /** Object URL for downloading the template. */
+  let downloadUrl = "";
+  signal.addEventListener("abort", () => URL.revokeObjectURL(downloadUrl), { once: true });
   const values = el("div", {});
   const template = el("div", {});
 
   const load = () =>
-    insist(signal, async () => {
-      const asked = { ...ref, show_secrets };
-      const stack = await call("Stacks/Show", asked, signal);
-      // A late answer must not bring back secrets that were hidden since.
-      if (asked.show_secrets === show_secrets) put(values, ...tables(stack));
-    }).catch((error) => put(values, refusal(error)));
+    retry(signal, async () => {
+      const request = { ...ref, show_secrets };
+      const stack = await call("Stacks/Show", request, signal);
+      // A late response must not reveal secrets that the user has hidden in the meantime.
+      if (request.show_secrets === show_secrets) render(values, ...tables(stack));
+    }).catch((error) => render(values, errorView(error)));
 
   /** @param {Stack} stack */
   function tables({ outputs, parameters, namespace, options }) {
-    const hides = outputs.some((it) => it.hidden || it.sensitive) || parameters.some((it) => it.hidden);
+    const hasSecrets = outputs.some((it) => it.hidden || it.sensitive) || parameters.some((it) => it.hidden);
     const toggle = () => ((show_secrets = !show_secrets), load());
     const table = (
       /** @type {string} */ title,
-      /** @type {string[]} */ heads,
+      /** @type {string[]} */ headers,
       /** @type {HTMLElement[]} */ rows,
     ) =>
       rows.length === 0
@@ -54,7 +54,7 @@ export function outputsView({ ref, signal }) {
             el(
               "table",
               {},
-              el("thead", {}, el("tr", {}, ...heads.map((it) => el("th", { scope: "col" }, it)))),
+              el("thead", {}, el("tr", {}, ...headers.map((it) => el("th", { scope: "col" }, it)))),
               el("tbody", {}, ...rows),
             ),
           );
@@ -68,7 +68,7 @@ export function outputsView({ ref, signal }) {
           {},
           it.error
             ? el("span", { class: "absent" }, it.error)
-            : shownOutput(it.json, it.sensitive && !show_secrets),
+            : renderOutput(it.json, it.sensitive && !show_secrets),
         ),
         el("td", {}, it.description),
       );
@@ -78,65 +78,67 @@ export function outputsView({ ref, signal }) {
         { "data-key": it.name },
         el("th", { scope: "row" }, name(it.name)),
         el("td", {}, el("code", {}, value(it.json))),
-        el("td", {}, it.given ? "given" : "default"),
+        el("td", {}, it.given ? "specified" : "default"),
       );
     return [
       el(
         "div",
         { class: "head" },
         el("h2", {}, "Outputs"),
-        hides && may("operator", namespace)
+        hasSecrets && hasRole("operator", namespace)
           ? el("button", { type: "button", click: toggle }, show_secrets ? "Hide secrets" : "Show secrets")
           : null,
       ),
-      table("Outputs", ["Name", "Value", "What it is"], outputs.map(output)),
+      table("Outputs", ["Name", "Value", "Description"], outputs.map(output)),
       el("h2", {}, "Parameters"),
-      table("Parameters", ["Name", "Value", "From"], parameters.map(parameter)),
+      table("Parameters", ["Name", "Value", "Source"], parameters.map(parameter)),
       el("h2", {}, "Options"),
       el(
         "dl",
         { class: "facts" },
-        ...optionsInWords(options).flatMap(([term, it]) => [el("dt", {}, term), el("dd", {}, it)]),
+        ...describeOptions(options).flatMap(([term, it]) => [el("dt", {}, term), el("dd", {}, it)]),
       ),
     ];
   }
 
   async function loadTemplate() {
     const heading = el("h2", {}, "Template");
-    put(template, heading, el("p", { class: "hint" }, "Loading"));
-    const mine = revision;
-    const text = await wholeText("Stacks/Template", ref, signal);
-    if (mine !== revision) return;
-    URL.revokeObjectURL(file);
-    file = URL.createObjectURL(new Blob([text], { type: "text/yaml" }));
-    put(
+    render(template, heading, el("p", { class: "hint" }, "Loading"));
+    const requestedRevision = revision;
+    const text = await downloadText("Stacks/Template", ref, signal);
+    if (requestedRevision !== revision) return;
+    URL.revokeObjectURL(downloadUrl);
+    downloadUrl = URL.createObjectURL(new Blob([text], { type: "text/yaml" }));
+    render(
       template,
       el(
         "div",
         { class: "head" },
         heading,
-        el("a", { class: "button", href: file, download: `${ref.name}.yaml` }, "Save as a file"),
+        el("a", { class: "button", href: downloadUrl, download: `${ref.name}.yaml` }, "Download"),
       ),
       el(
         "pre",
         { class: "template", tabindex: "0", role: "region", "aria-label": "Template" },
-        text.slice(0, SHOWN),
+        text.slice(0, MAX_TEMPLATE_CHARACTERS),
       ),
-      text.length > SHOWN ? el("p", { class: "hint" }, "The rest is in the file.") : null,
+      text.length > MAX_TEMPLATE_CHARACTERS
+        ? el("p", { class: "hint" }, "Truncated. Download the file to see the full template.")
+        : null,
     );
   }
 
   return {
     element: el("div", { class: "wide" }, values, template),
     changed(stack) {
-      const [isNew, hasMoved] = [stack.revision !== revision, stack.status !== status];
+      const [isNew, statusChanged] = [stack.revision !== revision, stack.status !== status];
       ({ revision, status } = stack);
       const click = () =>
-        insist(signal, loadTemplate).catch((error) => signal.aborted || put(template, refusal(error)));
-      if (isNew && stack.counts.total > LARGE)
-        put(template, el("button", { type: "button", click }, "Show the template"));
+        retry(signal, loadTemplate).catch((error) => signal.aborted || render(template, errorView(error)));
+      if (isNew && stack.counts.total > LARGE_STACK_RESOURCES)
+        render(template, el("button", { type: "button", click }, "Show template"));
       else if (isNew && stack.status !== "deleted") click();
-      if (isNew || hasMoved) load();
+      if (isNew || statusChanged) load();
     },
   };
 }
@@ -145,11 +147,11 @@ export function outputsView({ ref, signal }) {
  * @param {import("./types.js").Options} it
  * @returns {[string, string][]}
  */
-const optionsInWords = (it) => [
-  ["If something fails", plain(it.on_failure.replace("ON_FAILURE_", "").toLowerCase())],
-  ["Drift", it.drift === "DRIFT_POLICY_REPORT" ? "is reported" : "is healed"],
-  ["Looked at", it.observe_interval_ms ? `every ${duration(it.observe_interval_ms)}` : "never by itself"],
+const describeOptions = (it) => [
+  ["On failure", displayLabel(it.on_failure.replace("ON_FAILURE_", "").toLowerCase())],
+  ["Drift policy", it.drift === "DRIFT_POLICY_REPORT" ? "report only" : "repair"],
+  ["Drift check", it.observe_interval_ms ? `every ${duration(it.observe_interval_ms)}` : "manual only"],
   ["Timeout", it.timeout_ms ? duration(it.timeout_ms) : "none"],
-  ["At a time", it.parallelism ? `${it.parallelism} actions` : "as many as the engines allow"],
-  ["Protected", it.protect ? "yes: it is neither deleted nor replaced" : "no"],
+  ["Parallelism", it.parallelism ? `${it.parallelism} actions` : "limited only by engine capacity"],
+  ["Protected", it.protect ? "yes (deletion and replacement are blocked)" : "no"],
 ];

@@ -1,17 +1,18 @@
-// The parameters that a template has, with a field for each.
+// Input fields for a template's parameters.
 
-import { el, put } from "./dom.js";
+import { el, render } from "./dom.js";
 import { name, value } from "./words.js";
 
 /** @typedef {import("./types.js").ParameterValue} ParameterValue */
-/** @typedef {{name: string, description: string, fallback: string, hidden: boolean}} Declared */
+/** @typedef {{name: string, description: string, fallback: string, hidden: boolean}} ParameterDeclaration */
 
 /**
- * The parameters that a template declares, as far as its lines tell. The cluster reads it; this is only for the labels.
+ * Extracts parameter declarations from a template on a best-effort basis. The result is used only to label
+ * fields; the cluster does the real parsing.
  * @param {string} template
- * @returns {Declared[]}
+ * @returns {ParameterDeclaration[]}
  */
-export function declaredIn(template) {
+export function declaredParameters(template) {
   try {
     const { parameters, Parameters } = JSON.parse(template);
     return Object.entries(parameters ?? Parameters ?? {}).map(([name, it]) => ({
@@ -30,7 +31,7 @@ function declaredInYaml(template) {
   const block =
     /^parameters:[ \t]*\r?\n((?:[ \t]+.*\r?\n|[ \t]*\r?\n|#.*\r?\n)*)/m.exec(`${template}\n`)?.[1] ?? "";
   const indent = /^[ \t]*(?=[^ \t#\r\n])/m.exec(block)?.[0] ?? "  ";
-  /** @type {Declared[]} */
+  /** @type {ParameterDeclaration[]} */
   const found = [];
   for (const line of block.split(/\r?\n/)) {
     const own = line.startsWith(indent) ? line.slice(indent.length) : "";
@@ -38,16 +39,16 @@ function declaredInYaml(template) {
     if (key) found.push({ name: key, description: "", fallback: "", hidden: false });
     const last = found.at(-1);
     if (!last) continue;
-    const said = (/** @type {string} */ word) => {
-      // Only between braces does a comma end a value.
+    const readField = (/** @type {string} */ fieldName) => {
+      // A comma ends a value only inside a flow mapping.
       const pattern = own.includes("{")
-        ? `[{,]\\s*${word}:\\s*("[^"]*"|'[^']*'|\\[[^\\]]*\\]|[^,{}]+)`
-        : `^\\s+${word}:\\s*(?![>|\\s])(.+?)(?:\\s+#.*)?$`;
+        ? `[{,]\\s*${fieldName}:\\s*("[^"]*"|'[^']*'|\\[[^\\]]*\\]|[^,{}]+)`
+        : `^\\s+${fieldName}:\\s*(?![>|\\s])(.+?)(?:\\s+#.*)?$`;
       return new RegExp(pattern).exec(own)?.[1].trim() ?? "";
     };
-    last.description ||= said("description");
-    last.fallback ||= said("default");
-    last.hidden ||= /^["']?(true|yes|on)\b/i.test(said("hidden"));
+    last.description ||= readField("description");
+    last.fallback ||= readField("default");
+    last.hidden ||= /^["']?(true|yes|on)\b/i.test(readField("hidden"));
   }
   return found;
 }
@@ -55,37 +56,50 @@ function declaredInYaml(template) {
 /** @param {() => void} edited */
 export function parameterFields(edited) {
   /**
-   * What somebody has typed.
+   * The values that the user has entered, by parameter name.
    * @type {Map<string, string>}
    */
-  const typed = new Map();
+  const entered = new Map();
   /** @type {Map<string, ParameterValue>} */
-  let known = new Map();
-  /** Those that have a field: what was typed for another could not be taken back. */
+  let stored = new Map();
+  /**
+   * Parameters that currently have a field. Input for other parameters is not sent, because the user could
+   * not clear it.
+   */
   let names = new Set();
   const element = el("div", { class: "parameters" });
 
-  /** @param {Declared} it */
-  function field(it) {
-    const old = known.get(it.name);
-    const isHidden = it.hidden || Boolean(old?.hidden);
+  /** @param {ParameterDeclaration} parameter */
+  function field(parameter) {
+    const old = stored.get(parameter.name);
+    const isHidden = parameter.hidden || Boolean(old?.hidden);
     const input = el("input", {
-      id: `parameter-${it.name}`,
+      id: `parameter-${parameter.name}`,
       type: isHidden ? "password" : "text",
       autocomplete: "off",
       spellcheck: "false",
-      placeholder: isHidden ? (old?.given ? "stays as it is" : "") : it.fallback ? `default: ${it.fallback}` : "",
-      input: ({ target }) => (typed.set(it.name, target.value), edited()),
+      placeholder: isHidden
+        ? old?.given
+          ? "unchanged"
+          : ""
+        : parameter.fallback
+          ? `default: ${parameter.fallback}`
+          : "",
+      input: ({ target }) => (entered.set(parameter.name, target.value), edited()),
     });
-    input.value = typed.get(it.name) ?? (old?.given && !isHidden ? value(old.json) : "");
+    input.value = entered.get(parameter.name) ?? (old?.given && !isHidden ? value(old.json) : "");
     return el(
       "div",
-      { class: "field", "data-key": it.name },
-      el("label", { for: `parameter-${it.name}` }, name(it.name)),
+      { class: "field", "data-key": parameter.name },
+      el("label", { for: `parameter-${parameter.name}` }, name(parameter.name)),
       input,
-      it.description ? el("p", { class: "hint" }, it.description) : null,
-      old?.hidden && !old.given && !it.fallback
-        ? el("p", { class: "hint" }, "Its default is secret and left out: an edited template needs a value.")
+      parameter.description ? el("p", { class: "hint" }, parameter.description) : null,
+      old?.hidden && !old.given && !parameter.fallback
+        ? el(
+            "p",
+            { class: "hint" },
+            "The default is sensitive and was omitted. Enter a value if you edit the template.",
+          )
         : null,
     );
   }
@@ -93,24 +107,24 @@ export function parameterFields(edited) {
   return {
     element,
     /**
-     * @param {Declared[]} declared
-     * @param {ParameterValue[]} [given]
+     * @param {ParameterDeclaration[]} declared
+     * @param {ParameterValue[]} [values]
      */
-    set(declared, given) {
-      if (given) {
-        known = new Map(given.map((it) => [it.name, it]));
-        // A field that stays keeps its text.
-        put(element);
+    set(declared, values) {
+      if (values) {
+        stored = new Map(values.map((it) => [it.name, it]));
+        // Remove the fields first, because a reused field would keep its old value.
+        render(element);
       }
       names = new Set(declared.map((it) => it.name));
-      put(element, ...declared.map(field));
+      render(element, ...declared.map(field));
     },
-    clear: () => typed.clear(),
-    /** What is to be sent: values, and the names of those that have their defaults again. */
+    clear: () => entered.clear(),
+    /** Returns the values to submit and the names of the parameters to reset to their defaults. */
     changed() {
-      // The field of a hidden one is empty from the start, and says that it stays.
-      const wasShown = (/** @type {string} */ key) => known.get(key)?.given && !known.get(key)?.hidden;
-      const entries = [...typed].filter(([key, text]) => names.has(key) && (text !== "" || wasShown(key)));
+      // A hidden parameter's field starts empty, so empty means "unchanged" rather than "reset".
+      const wasShown = (/** @type {string} */ key) => stored.get(key)?.given && !stored.get(key)?.hidden;
+      const entries = [...entered].filter(([key, text]) => names.has(key) && (text !== "" || wasShown(key)));
       return {
         parameters: entries.filter(([, text]) => text !== "").map(([name, value]) => ({ name, value })),
         clear_parameters: entries.filter(([, text]) => text === "").map(([name]) => name),

@@ -1,30 +1,30 @@
-// What a phase or status looks like: always a sign and a word, never a colour alone.
+// Renders phases and statuses. Each has an icon and a label, so that colour is never the only cue.
 
 import { el, svg } from "./dom.js";
-import { number, plain } from "./words.js";
+import { number, displayLabel } from "./words.js";
 
 /** @typedef {import("./types.js").Phase} Phase */
 /** @typedef {import("./types.js").Counts} Counts */
 
 /**
- * What needs somebody comes first.
+ * All phases, most urgent first.
  * @type {Phase[]}
  */
 export const PHASES = ["failed", "on_hold", "in_flight", "unwanted", "ready", "waiting", "settled"];
 
 /** @type {Record<Phase, string>} */
-export const MEANING = {
-  failed: "its attempts are used up",
-  on_hold: "somebody has to say what became of it",
-  in_flight: "something is being done to it now",
-  unwanted: "it is to go",
-  ready: "it could start",
-  waiting: "something else comes first",
-  settled: "it is as declared",
+export const PHASE_DESCRIPTIONS = {
+  failed: "retries exhausted",
+  on_hold: "outcome unknown, needs an operator",
+  in_flight: "action in progress",
+  unwanted: "pending deletion",
+  ready: "ready to start",
+  waiting: "blocked by a prerequisite",
+  settled: "up to date with the template",
 };
 
-/** Lines in a square of 16. */
-const SIGNS = /** @type {Record<string, string>} */ ({
+/** SVG paths for a 16 × 16 view box. */
+const ICON_PATHS = /** @type {Record<string, string>} */ ({
   failed: "M4.5 4.5l7 7M11.5 4.5l-7 7",
   on_hold: "M8 3.5v5.5M8 12v.5",
   in_flight: "M8 2.8a5.2 5.2 0 1 1-5.2 5.2",
@@ -36,10 +36,10 @@ const SIGNS = /** @type {Record<string, string>} */ ({
 });
 
 /**
- * How the status of a stack is shown, and drift.
+ * Maps stack statuses and drift to the phase whose icon and colour they use.
  * @type {Record<string, string>}
  */
-const STATUS = {
+const PHASE_BY_STATUS = {
   converging: "in_flight",
   converged: "settled",
   deleting: "unwanted",
@@ -50,32 +50,32 @@ const STATUS = {
 /**
  * @param {string} kind a phase, or the status of a stack
  */
-export function sign(kind) {
-  const phase = STATUS[kind] ?? kind;
-  const path = svg("path", { d: SIGNS[phase] ?? SIGNS.waiting });
+export function icon(kind) {
+  const phase = PHASE_BY_STATUS[kind] ?? kind;
+  const path = svg("path", { d: ICON_PATHS[phase] ?? ICON_PATHS.waiting });
   return svg("svg", { class: `sign is-${phase}`, viewBox: "0 0 16 16", "aria-hidden": "true" }, path);
 }
 
 /**
- * A sign with its word.
+ * Renders an icon with a label.
  * @param {string} kind
- * @param {string} [word] in place of its own
+ * @param {string} [text] overrides the default label
  */
-export function badge(kind, word = plain(kind)) {
-  return el("span", { class: `badge is-${STATUS[kind] ?? kind}` }, sign(kind), word);
+export function badge(kind, text = displayLabel(kind)) {
+  return el("span", { class: `badge is-${PHASE_BY_STATUS[kind] ?? kind}` }, icon(kind), text);
 }
 
 /**
- * How many resources are in each phase, as a line that is as long as they are many.
+ * Renders a stacked bar with a segment per phase, proportional to its number of resources.
  * @param {Counts} counts
  */
 export function bar(counts) {
   const parts = PHASES.filter((phase) => counts[phase] > 0).reverse();
-  const text = inWords(counts);
+  const text = describeCounts(counts);
   return el(
     "span",
     { class: "bar", role: "img", "aria-label": text, title: text },
-    // However few they are among many, they are seen.
+    // Every non-empty phase gets a visible segment, however small its share.
     ...parts.map((phase) =>
       el("span", { class: `is-${phase}`, style: { "flex-grow": String(counts[phase]) } }),
     ),
@@ -83,14 +83,14 @@ export function bar(counts) {
 }
 
 /** @param {Counts} counts */
-export function inWords(counts) {
+export function describeCounts(counts) {
   const parts = PHASES.filter((phase) => counts[phase] > 0);
-  return parts.map((phase) => `${number(counts[phase])} ${plain(phase)}`).join(", ") || "no resources";
+  return parts.map((phase) => `${number(counts[phase])} ${displayLabel(phase)}`).join(", ") || "no resources";
 }
 
 /**
- * The phase that says most of several resources.
+ * Returns the most urgent phase in a group of resources.
  * @param {Counts} counts
  * @returns {Phase}
  */
-export const worst = (counts) => PHASES.find((phase) => counts[phase] > 0) ?? "settled";
+export const mostUrgentPhase = (counts) => PHASES.find((phase) => counts[phase] > 0) ?? "settled";

@@ -1,56 +1,56 @@
-// The graph of a stack beside the reasons why it is not further, or beside one resource.
+// The Graph tab: the dependency graph, with a side panel for the stack's blockers or the selected resource.
 
 import { call } from "./api.js";
-import { el, put } from "./dom.js";
+import { el, render } from "./dom.js";
 import { findDrifted } from "./drift.js";
 import { graph, withNames } from "./graph.js";
-import { repeat } from "./live.js";
-import { refusal } from "./notice.js";
+import { poll } from "./live.js";
+import { errorView } from "./notice.js";
 import { resourcePanel } from "./resource.js";
 import { toStack } from "./route.js";
 import { name, output } from "./words.js";
-import { explain, whyDrifted, whyStack } from "./why.js";
+import { explain, renderDrifted, renderStackBlockers } from "./why.js";
 
 /** @typedef {import("./types.js").Stack} Stack */
 /** @typedef {import("./types.js").Overview} Overview */
 /** @typedef {import("./types.js").Explanation} Explanation */
 /** @typedef {import("./stack.js").Context} Context */
-/** @typedef {import("./stack.js").StackPlace} StackPlace */
+/** @typedef {import("./stack.js").StackRoute} StackRoute */
 
-const PAUSE_MS = 1000;
-/** Between two looks at whether the graph has to be drawn anew. */
-const PICTURE_PAUSE_MS = 250;
-/** It is drawn anew at least this often. */
-const LONGEST_PAUSE_MS = 5000;
-/** Outputs that stand beside the graph; the others have a page. */
-const OUTPUTS = 6;
+const EXPLAIN_INTERVAL_MS = 1000;
+/** Interval between checks for whether the graph needs reloading. */
+const TICK_MS = 250;
+/** Reload interval when no events arrive. Extended for stacks whose overview is slow to compute. */
+const IDLE_RELOAD_MS = 5000;
+/** Maximum number of outputs in the side panel. The Outputs tab lists all of them. */
+const MAX_OUTPUTS = 6;
 
 /**
  * @param {Context} context
- * @param {StackPlace} place
+ * @param {StackRoute} route
  * @returns {import("./stack.js").StackView}
  */
-export function picture({ ref, stack, checked, signal }, place) {
+export function graphView({ ref, stack, checked, signal }, route) {
   /** @type {Overview | null} */
   let overview = null;
   /** @type {Explanation | null} */
-  let explained = null;
-  /** @type {{name: string, is: ReturnType<typeof resourcePanel>, closes: AbortController} | null} */
+  let explanation = null;
+  /** @type {{name: string, panel: ReturnType<typeof resourcePanel>, controller: AbortController} | null} */
   let open = null;
   let isDue = true;
   let drawnAt = 0;
-  let took = 0;
+  let fetchMs = 0;
   /** @type {import("./types.js").Resource[]} */
   let drifted = [];
-  /** How many the stack had when those were sought. */
-  let drifts = 0;
-  /** As many as before may be others. */
-  let hasDriftedAnew = false;
+  /** The stack's drift count when `drifted` was fetched. */
+  let driftCount = 0;
+  /** Set by a drift event, because the drifted resources can change while their count stays the same. */
+  let hasNewDrift = false;
 
   const drawing = graph(ref, signal);
   const loading = el("p", { class: "hint" }, "Loading");
-  const why = el("section", { class: "panel", "aria-labelledby": "why" });
-  const side = el("div", { class: "side" }, why);
+  const summaryPanel = el("section", { class: "panel", "aria-labelledby": "why" });
+  const side = el("div", { class: "side" }, summaryPanel);
   const element = el(
     "div",
     { class: "picture" },
@@ -59,45 +59,54 @@ export function picture({ ref, stack, checked, signal }, place) {
   );
 
   function draw() {
-    const now = stack();
-    if (!now) return;
-    const isDone = now.status === "converged";
-    // Those of the last change must not be shown for the next.
-    if (isDone) explained = null;
-    const { failed, on_hold, in_flight } = now.counts;
-    const isMoving = failed + on_hold === 0 && in_flight > 0 && now.status !== "paused";
-    const made = now.drifted > 0 ? "Not all is as declared any more" : "All is as declared";
-    const title = isDone ? made : isMoving ? "What happens now" : "Why it is not further";
+    const current = stack();
+    if (!current) return;
+    const isDone = current.status === "converged";
+    // Discard the explanation, so that it is not shown for the next change.
+    if (isDone) explanation = null;
+    const { failed, on_hold, in_flight } = current.counts;
+    const isInProgress = failed + on_hold === 0 && in_flight > 0 && current.status !== "paused";
+    const convergedTitle = current.drifted > 0 ? "Drift detected" : "Up to date";
+    const title = isDone ? convergedTitle : isInProgress ? "In progress" : "Blocked by";
     const reasons = isDone
-      ? outputs(now)
-      : explained
-        ? whyStack(now, explained, overview)
+      ? outputs(current)
+      : explanation
+        ? renderStackBlockers(current, explanation, overview)
         : [el("p", { class: "hint" }, "Loading")];
-    put(why, el("h2", { id: "why", tabindex: "-1" }, title), ...reasons, ...whyDrifted(ref, drifted, drifts));
+    render(
+      summaryPanel,
+      el("h2", { id: "why", tabindex: "-1" }, title),
+      ...reasons,
+      ...renderDrifted(ref, drifted, driftCount),
+    );
   }
 
   /** @param {string} resource */
   function select(resource) {
     drawing.select(resource);
     if (resource === (open?.name ?? "")) return;
-    open?.closes.abort();
+    open?.controller.abort();
     open = null;
     if (!resource) {
-      side.replaceChildren(why);
+      side.replaceChildren(summaryPanel);
       return;
     }
-    const closes = new AbortController();
-    signal.addEventListener("abort", () => closes.abort(), { signal: closes.signal });
+    const controller = new AbortController();
+    signal.addEventListener("abort", () => controller.abort(), { signal: controller.signal });
     const differences = () => checked()?.drifts.find((it) => it.resource === resource)?.differences ?? [];
-    open = { name: resource, is: resourcePanel(ref, resource, differences, closes.signal), closes };
-    side.replaceChildren(open.is.element);
+    open = {
+      name: resource,
+      panel: resourcePanel(ref, resource, differences, controller.signal),
+      controller,
+    };
+    side.replaceChildren(open.panel.element);
   }
 
-  /** @param {Stack} now */
-  function outputs(now) {
-    const shown = now.outputs.slice(0, OUTPUTS);
-    if (now.status !== "converged" || shown.length === 0) return [];
-    const more = now.outputs.length - shown.length;
+  /** @param {Stack} current */
+  function outputs(current) {
+    const shown = current.outputs.slice(0, MAX_OUTPUTS);
+    if (current.status !== "converged" || shown.length === 0) return [];
+    const more = current.outputs.length - shown.length;
     return [
       el(
         "dl",
@@ -111,62 +120,62 @@ export function picture({ ref, stack, checked, signal }, place) {
     ];
   }
 
-  // Of a large stack, the words are there before the picture.
-  repeat(signal, async () => {
+  // Poll the explanation separately, because it arrives sooner than the graph of a large stack.
+  poll(signal, async () => {
     const status = stack()?.status;
-    if (!status || status === "converged" || status === "deleted" || open) return PICTURE_PAUSE_MS;
-    explained = await explain(ref, overview, signal);
+    if (!status || status === "converged" || status === "deleted" || open) return TICK_MS;
+    explanation = await explain(ref, overview, signal);
     draw();
-    return PAUSE_MS;
-  }).catch((error) => put(why, refusal(error)));
+    return EXPLAIN_INTERVAL_MS;
+  }).catch((error) => render(summaryPanel, errorView(error)));
 
-  // The picture is asked for when something has happened, and not followed as a stream: a browser has six connections to a member
-  // over plain HTTP, for all its windows together.
-  repeat(signal, async () => {
-    const now = stack();
-    if (now?.status === "deleted") return PAUSE_MS;
+  // Fetch the overview after events instead of streaming it: over plain HTTP, all windows share the browser's
+  // six connections per host.
+  poll(signal, async () => {
+    const current = stack();
+    if (current?.status === "deleted") return EXPLAIN_INTERVAL_MS;
     if (
-      (isDue && Date.now() - drawnAt > 2 * took) ||
-      Date.now() - drawnAt > Math.max(LONGEST_PAUSE_MS, 20 * took)
+      (isDue && Date.now() - drawnAt > 2 * fetchMs) ||
+      Date.now() - drawnAt > Math.max(IDLE_RELOAD_MS, 20 * fetchMs)
     ) {
       isDue = false;
-      const began = Date.now();
+      const startedAt = Date.now();
       overview = withNames(await call("Stacks/Overview", ref, signal));
       drawnAt = Date.now();
-      // The picture of a million resources takes the member a while.
-      took = drawnAt - began;
-      // Of a large stack the member first gives the boxes that it has.
+      // Back off in proportion to the response time, which is long for very large stacks.
+      fetchMs = drawnAt - startedAt;
+      // For a large stack, the member may first return the cached overview of an older revision.
       isDue ||= overview.revision < (stack()?.revision ?? 0);
-      loading.textContent = "The stack declares no resources, and nothing is left of any.";
+      loading.textContent = "This stack has no resources.";
       loading.hidden = overview.nodes.length > 0;
       drawing.set(overview);
       draw();
     }
-    if (now && (hasDriftedAnew || now.drifted !== drifts)) {
-      hasDriftedAnew = false;
-      drifted = await findDrifted(ref, now.drifted, signal);
-      drifts = now.drifted;
+    if (current && (hasNewDrift || current.drifted !== driftCount)) {
+      hasNewDrift = false;
+      drifted = await findDrifted(ref, current.drifted, signal);
+      driftCount = current.drifted;
       draw();
     }
-    return PICTURE_PAUSE_MS;
-  }).catch((error) => loading.replaceWith(refusal(error)));
+    return TICK_MS;
+  }).catch((error) => loading.replaceWith(errorView(error)));
 
-  select(place.resource);
+  select(route.resource);
   return {
     element,
     changed() {
       isDue = true;
       draw();
     },
-    happened(event) {
+    onEvent(event) {
       isDue = true;
-      hasDriftedAnew ||= event.kind === "drifted";
-      open?.is.add(event);
+      hasNewDrift ||= event.kind === "drifted";
+      open?.panel.add(event);
     },
     move(next) {
       const before = open?.name ?? "";
       select(next.resource);
-      // Whoever closes a resource is back where it was opened.
+      // When the resource panel controller, return the focus to the resource's node.
       const key = CSS.escape(before);
       const back = /** @type {HTMLElement | null} */ (element.querySelector(`li[data-key^="${key} "] a`));
       const heading = /** @type {HTMLElement | null} */ (side.querySelector("h2"));

@@ -1,8 +1,8 @@
-// What a change would do, and the button that has exactly that done.
+// Renders a plan and the button that applies it.
 
 import { changes } from "./changes.js";
 import { el } from "./dom.js";
-import { count, done, number } from "./words.js";
+import { count, number, displayLabel } from "./words.js";
 
 /** @typedef {import("./types.js").PreviewSummary} PreviewSummary */
 /** @typedef {import("./types.js").PreviewResource} PreviewResource */
@@ -12,24 +12,26 @@ const ACTIONS = /** @type {const} */ (["create", "update", "replace", "delete", 
 /**
  * @param {PreviewSummary} summary
  * @param {PreviewResource[]} items
- * @param {boolean} isNew there is no such stack yet
+ * @param {boolean} isNew whether the plan creates the stack
  * @param {() => void} submit
  */
-export function planned(summary, items, isNew, submit) {
-  const counts = ACTIONS.filter((it) => summary[it] > 0).map((it) => `${number(summary[it])} ${done(it)}`);
-  const isSame = ACTIONS.every((it) => it === "unchanged" || summary[it] === 0);
+export function renderPlan(summary, items, isNew, submit) {
+  const counts = ACTIONS.filter((it) => summary[it] > 0).map(
+    (it) => `${number(summary[it])} ${it === "unchanged" ? it : `to ${displayLabel(it)}`}`,
+  );
+  const isNoOp = ACTIONS.every((it) => it === "unchanged" || summary[it] === 0);
   const approve = el(
     "button",
     { type: "button", class: summary.delete + summary.replace > 0 ? "grave" : "main", click: submit },
-    isNew ? "Make it exactly so" : "Change it exactly so",
+    isNew ? "Create stack" : "Apply plan",
   );
-  const left =
+  const omitted =
     summary.create + summary.update + summary.replace + summary.delete + summary.take_back - items.length;
   return [
-    el("h2", {}, isSame ? "Nothing would change" : "What would change"),
-    el("p", {}, counts.join(", ") || "It declares no resources."),
+    el("h2", {}, isNoOp ? "No resource changes" : "Planned changes"),
+    el("p", {}, counts.join(", ") || "The template declares no resources."),
     changes(items),
-    left > 0 ? el("p", { class: "hint" }, `${count(left, "more change")} of the same kinds.`) : null,
+    omitted > 0 ? el("p", { class: "hint" }, `${count(omitted, "more change")} not shown.`) : null,
     el(
       "div",
       { class: "buttons approve" },
@@ -37,9 +39,9 @@ export function planned(summary, items, isNew, submit) {
       el(
         "p",
         { class: "hint" },
-        isSame
-          ? "Parameters and outputs may differ nevertheless."
-          : "If the stack has changed in the meantime, this is refused, and you see what would change then.",
+        isNoOp
+          ? "Parameters and outputs may still change."
+          : "If the stack has changed since this preview, the plan is rejected and a new plan is shown.",
       ),
     ),
   ];

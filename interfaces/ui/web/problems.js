@@ -1,4 +1,4 @@
-// What is wrong with a template, each with the way to its line.
+// Lists template errors and warnings, each with a link to its source line.
 
 import { el } from "./dom.js";
 import { name } from "./words.js";
@@ -24,7 +24,7 @@ export function problemList(problems, texts) {
     "ul",
     { class: "problems" },
     ...problems.map((it) => {
-      const place = it.line > 0 ? `${it.source}:${it.line}:${it.column}` : it.source || it.field;
+      const position = it.line > 0 ? `${it.source}:${it.line}:${it.column}` : it.source || it.field;
       const missing = it.code === "missing_file" ? it.arguments.path : "";
       return el(
         "li",
@@ -33,12 +33,12 @@ export function problemList(problems, texts) {
           ? el(
               "button",
               { type: "button", class: "link", click: () => texts.goTo(it.source, it.line, it.column) },
-              place,
+              position,
             )
-          : name(place),
+          : name(position),
         ` ${it.severity === "warning" ? "warning: " : ""}${messageOf(it)}${it.suggestion ? `: did you mean ${it.suggestion}?` : ""}`,
         it.within ? el("span", { class: "hint" }, ` in ${it.within}`) : null,
-        missing ? el("button", { type: "button", click: () => texts.choose(missing) }, "Choose it…") : null,
+        missing ? el("button", { type: "button", click: () => texts.choose(missing) }, "Choose file…") : null,
       );
     }),
   );

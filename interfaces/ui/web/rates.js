@@ -1,15 +1,15 @@
-// How much the cluster got done in the last hour.
+// Cluster throughput over the last hour.
 
 import { el, svg } from "./dom.js";
 import { badge } from "./phases.js";
 import { count, duration, number } from "./words.js";
 
-/** Of the drawing, in its own units. */
+/** Chart height in SVG units. */
 const HEIGHT = 40;
-/** Minutes that it may cover: the first that has room for all that is known. */
-const SPANS = [10, 30, 60];
-/** The present rate is that of so much time. */
-const LATELY_MS = 30_000;
+/** Candidate time ranges in minutes. The chart uses the shortest range that covers all data. */
+const RANGES_MINUTES = [10, 30, 60];
+/** Window over which the current rate is averaged. */
+const RATE_WINDOW_MS = 30_000;
 
 /** @typedef {{from_ms: number, done: number, failed: number}} Step */
 /** @typedef {{since_ms: number, now_ms: number, step_ms: number, steps: Step[], queue_age_ms: number}} Activity */
@@ -17,58 +17,64 @@ const LATELY_MS = 30_000;
 /** @param {Activity} activity */
 export function rates(activity) {
   const { since_ms, now_ms, step_ms, steps, queue_age_ms } = activity;
-  const from = Math.max(since_ms, now_ms - (now_ms % step_ms) - LATELY_MS);
-  const lately = steps.filter((it) => it.from_ms >= from);
+  const from = Math.max(since_ms, now_ms - (now_ms % step_ms) - RATE_WINDOW_MS);
+  const recent = steps.filter((it) => it.from_ms >= from);
   const rate = (/** @type {"done" | "failed"} */ key) =>
-    perSecond(sum(lately, key), Math.max(step_ms, now_ms - from));
-  const most = Math.max(0, ...steps.map((it) => it.done + it.failed));
-  const waits =
+    perSecond(sum(recent, key), Math.max(step_ms, now_ms - from));
+  const peak = Math.max(0, ...steps.map((it) => it.done + it.failed));
+  const queueSummary =
     queue_age_ms >= 1000
-      ? `What could start has waited for ${duration(queue_age_ms)}.`
-      : "Nothing waits for an engine.";
-  const all = `In the last ${duration(now_ms - since_ms)}: ${count(sum(steps, "done"), "object")} made, changed or deleted, ${count(sum(steps, "failed"), "attempt")} failed.`;
+      ? `Ready actions have been queued for ${duration(queue_age_ms)}.`
+      : "No actions are queued.";
+  const totals = `In the last ${duration(now_ms - since_ms)}: ${count(sum(steps, "done"), "object")} created, updated or deleted, ${count(sum(steps, "failed"), "attempt")} failed.`;
   return [
     el(
       "p",
       {},
-      el("strong", {}, `${rate("done")} done, ${rate("failed")} failed`),
-      ` now, ${perSecond(most, step_ms)} at most. ${waits}`,
+      el("strong", {}, `${rate("done")} completed, ${rate("failed")} failed`),
+      ` (peak: ${perSecond(peak, step_ms)}). ${queueSummary}`,
     ),
-    most > 0 ? chart(activity, most, all) : null,
-    el("p", { class: "hint" }, all),
+    peak > 0 ? chart(activity, peak, totals) : null,
+    el("p", { class: "hint" }, totals),
   ];
 }
 
 /**
- * A bar for each step, with the present at the right edge. The labels are no part of the drawing, which is stretched.
+ * Draws a bar per time step, with the present at the right edge. Labels are outside the SVG, because the SVG
+ * is stretched.
  * @param {Activity} activity
- * @param {number} most actions in one step
+ * @param {number} peak highest number of actions in any step
  * @param {string} label
  */
-function chart({ since_ms, now_ms, step_ms, steps }, most, label) {
-  const minutes = SPANS.find((it) => it * 60_000 >= now_ms - since_ms) ?? 60;
+function chart({ since_ms, now_ms, step_ms, steps }, peak, label) {
+  const minutes = RANGES_MINUTES.find((it) => it * 60_000 >= now_ms - since_ms) ?? 60;
   const width = (minutes * 60_000) / step_ms;
-  const top = roundUp((most * 1000) / step_ms);
-  const place = (/** @type {number} */ ms) => width - 1 - Math.floor((now_ms - ms) / step_ms);
+  const top = roundUp((peak * 1000) / step_ms);
+  const xOf = (/** @type {number} */ ms) => width - 1 - Math.floor((now_ms - ms) / step_ms);
   const bars = steps.flatMap((it) => {
     const [done, failed] = [it.done, it.failed].map((actions) => ((actions * 1000) / step_ms / top) * HEIGHT);
-    const bar = { x: place(it.from_ms), width: 0.85 };
-    // One failure among thousands is seen.
-    const seen = failed > 0 ? Math.max(failed, 1) : 0;
+    const bar = { x: xOf(it.from_ms), width: 0.85 };
+    // Enforce a minimum height, so that one failure among thousands of actions is visible.
+    const failedHeight = failed > 0 ? Math.max(failed, 1) : 0;
     return [
       svg("rect", { ...bar, class: "is-settled", y: HEIGHT - done, height: done }),
-      svg("rect", { ...bar, class: "is-failed", y: Math.max(0, HEIGHT - done - seen), height: seen }),
+      svg("rect", {
+        ...bar,
+        class: "is-failed",
+        y: Math.max(0, HEIGHT - done - failedHeight),
+        height: failedHeight,
+      }),
     ];
   });
-  // Of the time before the member was started, nothing is known: that is not the same as no work.
-  const unknown = svg("rect", { width: Math.max(0, place(since_ms)), height: HEIGHT });
+  // Shade the time before the member started, to distinguish missing data from no activity.
+  const unknown = svg("rect", { width: Math.max(0, xOf(since_ms)), height: HEIGHT });
   const lines = svg("path", { d: [0, HEIGHT / 2, HEIGHT].map((y) => `M0 ${y}H${width}`).join("") });
-  const axis = (/** @type {string} */ kind, /** @type {string[]} */ marks) =>
-    el("div", { class: kind }, ...marks.map((it) => el("span", {}, it)));
+  const axis = (/** @type {string} */ kind, /** @type {string[]} */ ticks) =>
+    el("div", { class: kind }, ...ticks.map((it) => el("span", {}, it)));
   const scale = [top, top / 2].map((it) => `${number(it)}/s`);
   return el(
     "div",
-    { class: "chart", role: "img", "aria-label": `Rates of the last ${minutes} minutes. ${label}` },
+    { class: "chart", role: "img", "aria-label": `Throughput over the last ${minutes} minutes. ${label}` },
     axis("scale", [...scale, "0"]),
     svg(
       "svg",
@@ -81,15 +87,15 @@ function chart({ since_ms, now_ms, step_ms, steps }, most, label) {
     el(
       "div",
       { class: "legend" },
-      badge("settled", "done"),
+      badge("settled", "completed"),
       badge("failed"),
-      place(since_ms) > 0 && "shaded: not known",
+      xOf(since_ms) > 0 && "shaded: no data",
     ),
   );
 }
 
 /**
- * The next number that is easily read on a scale, as is its half.
+ * Rounds up to an axis maximum whose half is also a round number.
  * @param {number} rate
  */
 function roundUp(rate) {

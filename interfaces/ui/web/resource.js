@@ -1,41 +1,43 @@
-// One resource: why it is where it is, what was declared beside what was found, its log and its history.
+// The resource panel: status, blockers, desired and actual properties, log and events.
 
 import { call, CallError, Code } from "./api.js";
-import { el, put } from "./dom.js";
+import { el, render } from "./dom.js";
 import { hasDrifted } from "./drift.js";
 import { history } from "./events.js";
-import { repeat } from "./live.js";
+import { poll } from "./live.js";
 import { log } from "./log.js";
-import { refusal } from "./notice.js";
-import { badge, MEANING } from "./phases.js";
+import { errorView } from "./notice.js";
+import { badge, PHASE_DESCRIPTIONS } from "./phases.js";
 import { resourceActions } from "./resource_actions.js";
 import { toResource, toStack } from "./route.js";
-import { name, number, parse, plain, secret, time, value } from "./words.js";
-import { chain, whyResource } from "./why.js";
+import { name, number, parse, displayLabel, secret, time, value } from "./words.js";
+import { blockerChain, renderResourceBlockers } from "./why.js";
 
 /** @typedef {import("./types.js").Resource} Resource */
 /** @typedef {import("./types.js").Difference} Difference */
 /** @typedef {import("./types.js").StackEvent} StackEvent */
 /** @typedef {{namespace: string, name: string}} Ref */
 
-/** Between two looks at whether something has happened to it. */
-const PAUSE_MS = 200;
-const MOVING_PAUSE_MS = 1000;
-const SETTLED_PAUSE_MS = 5000;
-/** Neighbours that are named at once; a hub has thousands. */
-const NAMED = 12;
+/** Interval between checks for whether the panel needs reloading. */
+const TICK_MS = 200;
+const ACTIVE_POLL_MS = 1000;
+const SETTLED_POLL_MS = 5000;
+/**
+ * Number of dependencies or dependents listed before the rest are collapsed. A resource can have thousands.
+ */
+const MAX_LISTED = 12;
 
 /**
  * @param {Ref} stack
  * @param {string} resource
- * @param {() => Difference[]} differences that the last look has found
+ * @param {() => Difference[]} differences results of the latest drift check
  * @param {AbortSignal} signal
  */
 export function resourcePanel(stack, resource, differences, signal) {
   const top = el("div", {});
   const rest = el("div", {});
   const events = history(stack, resource, signal, 20);
-  const printed = log(stack, resource, signal);
+  const logView = log(stack, resource, signal);
   const element = el(
     "section",
     { class: "panel resource", "aria-labelledby": "resource" },
@@ -43,56 +45,61 @@ export function resourcePanel(stack, resource, differences, signal) {
       "div",
       { class: "head" },
       el("h2", { id: "resource", tabindex: "-1" }, name(resource)),
-      el("a", { class: "close", href: toStack(stack), "aria-label": "Close the resource" }, "×"),
+      el("a", { class: "close", href: toStack(stack), "aria-label": "Close resource panel" }, "×"),
     ),
     top,
-    printed.element,
+    logView.element,
     rest,
-    el("h3", {}, "History"),
+    el("h3", {}, "Events"),
     events.element,
   );
   events.load();
 
   let dueAt = 0;
-  let hasHappened = false;
+  let hasNewEvent = false;
   let isKnown = false;
-  let foundBefore = "";
+  let previousDifferences = "";
 
-  async function look() {
+  async function refresh() {
     const request = { stack, name: resource, properties: true, desired: true };
     /** @type {Resource} */
-    const shown = await call("Resources/Show", request, signal);
+    const details = await call("Resources/Show", request, signal);
     isKnown = true;
-    if (shown.phase === "in_flight") printed.wake();
-    const steps = shown.phase === "settled" ? [] : await chain(stack, resource, signal);
+    if (details.phase === "in_flight") logView.wake();
+    const steps = details.phase === "settled" ? [] : await blockerChain(stack, resource, signal);
     const checked = differences();
-    put(top, ...about(shown, checked.length > 0), ...whyResource(stack, steps), resourceActions(stack, shown));
-    put(rest, ...sides(shown, checked), ...neighbours(stack, shown));
-    return shown.phase === "settled" ? SETTLED_PAUSE_MS : MOVING_PAUSE_MS;
+    render(
+      top,
+      ...renderSummary(details, checked.length > 0),
+      ...renderResourceBlockers(stack, steps),
+      resourceActions(stack, details),
+    );
+    render(rest, ...propertyTable(details, checked), ...dependencyLists(stack, details));
+    return details.phase === "settled" ? SETTLED_POLL_MS : ACTIVE_POLL_MS;
   }
 
   /**
-   * A later revision may declare it again.
+   * Handles a missing resource. Polling continues, because a later revision may declare the resource again.
    * @param {unknown} error
    */
-  function gone(error) {
+  function handleNotFound(error) {
     if (!(error instanceof CallError && error.code === Code.NOT_FOUND)) throw error;
-    const words = `The stack has no such resource${isKnown ? " any more" : ""}.`;
-    put(top, el("p", { class: "whole", role: "status" }, words));
-    put(rest);
-    return SETTLED_PAUSE_MS;
+    const message = isKnown ? "This resource is no longer in the stack." : "Resource not found.";
+    render(top, el("p", { class: "whole", role: "status" }, message));
+    render(rest);
+    return SETTLED_POLL_MS;
   }
 
-  repeat(signal, async () => {
+  poll(signal, async () => {
     const found = JSON.stringify(differences());
-    if (!hasHappened && found === foundBefore && Date.now() < dueAt) return PAUSE_MS;
-    [hasHappened, foundBefore, dueAt] = [false, found, 0];
-    const pause = await look().catch(gone);
-    dueAt = Date.now() + pause;
-    return PAUSE_MS;
+    if (!hasNewEvent && found === previousDifferences && Date.now() < dueAt) return TICK_MS;
+    [hasNewEvent, previousDifferences, dueAt] = [false, found, 0];
+    const delayMs = await refresh().catch(handleNotFound);
+    dueAt = Date.now() + delayMs;
+    return TICK_MS;
   }).catch((error) => {
-    put(top, refusal(error));
-    put(rest);
+    render(top, errorView(error));
+    render(rest);
   });
 
   return {
@@ -100,83 +107,85 @@ export function resourcePanel(stack, resource, differences, signal) {
     /** @param {StackEvent} event */
     add(event) {
       if (event.resource !== resource) return;
-      hasHappened = true;
-      printed.wake();
+      hasNewEvent = true;
+      logView.wake();
       events.add(event);
     },
   };
 }
 
 /**
- * @param {Resource} shown
- * @param {boolean} isChecked a look has found more than its reason knows
+ * @param {Resource} details
+ * @param {boolean} isChecked whether a drift check supersedes the stored reason
  */
-function about(shown, isChecked) {
-  const does =
-    shown.action && shown.phase === "in_flight" ? `in flight: ${shown.action}` : plain(shown.phase);
-  const facts = /** @type {[string, import("./dom.js").Child][]} */ ([
-    ["Type", el("code", {}, shown.type)],
-    ["Known as", shown.physical_id ? el("code", {}, el("bdi", {}, shown.physical_id)) : null],
-    ["Made", time(shown.created_ms)],
-    ["Changed", time(shown.updated_ms)],
-    ["Attempts", shown.attempts > 0 ? number(shown.attempts) : null],
-    ["Done by", shown.engine ? `member ${shown.engine}` : null],
-    ["Host", shown.host ? el("code", { class: "short", title: shown.host }, shown.host) : null],
+function renderSummary(details, isChecked) {
+  const phaseLabel =
+    details.action && details.phase === "in_flight"
+      ? `in flight: ${details.action}`
+      : displayLabel(details.phase);
+  const fields = /** @type {[string, import("./dom.js").Child][]} */ ([
+    ["Type", el("code", {}, details.type)],
+    ["Physical ID", details.physical_id ? el("code", {}, el("bdi", {}, details.physical_id)) : null],
+    ["Created", time(details.created_ms)],
+    ["Updated", time(details.updated_ms)],
+    ["Attempts", details.attempts > 0 ? number(details.attempts) : null],
+    ["Engine", details.engine ? `member ${details.engine}` : null],
+    ["Host", details.host ? el("code", { class: "short", title: details.host }, details.host) : null],
   ]);
-  const isOther = hasDrifted(shown);
-  const how = shown.observed === "absent" ? "is gone" : "differs";
+  const isDrifted = hasDrifted(details);
+  const driftDescription = details.observed === "absent" ? "no longer exists" : "differs from the template";
   return [
     el(
       "p",
       { class: "line" },
-      isOther ? badge("drifted") : badge(shown.phase, does),
+      isDrifted ? badge("drifted") : badge(details.phase, phaseLabel),
       el(
         "span",
         { class: "hint" },
-        isOther ? `it was made as declared, and ${how} now` : MEANING[shown.phase],
+        isDrifted ? `the object ${driftDescription}` : PHASE_DESCRIPTIONS[details.phase],
       ),
     ),
-    shown.description ? el("p", {}, shown.description) : null,
-    shown.phase === "settled" && shown.reason && !(isChecked && shown.differences.length > 0)
-      ? el("p", { class: "why is-on_hold" }, shown.reason)
+    details.description ? el("p", {}, details.description) : null,
+    details.phase === "settled" && details.reason && !(isChecked && details.differences.length > 0)
+      ? el("p", { class: "why is-on_hold" }, details.reason)
       : null,
     el(
       "dl",
       { class: "facts" },
-      ...facts.filter(([, it]) => it).flatMap(([term, it]) => [el("dt", {}, term), el("dd", {}, it)]),
+      ...fields.filter(([, it]) => it).flatMap(([term, it]) => [el("dt", {}, term), el("dd", {}, it)]),
     ),
-    ...shown.deposed.map((old) =>
+    ...details.deposed.map((old) =>
       el(
         "p",
         { class: "whole", "data-key": `old ${old.instance}` },
-        `What it replaces is still there (${old.physical_id || `instance ${old.instance}`}): ${old.reason}`,
+        `The replaced instance still exists (${old.physical_id || `instance ${old.instance}`}): ${old.reason}`,
       ),
     ),
   ];
 }
 
 /**
- * What was declared and what there is, side by side.
- * @param {Resource} shown
- * @param {Difference[]} checked what a look has found that was asked for on this page
+ * Renders a table of desired and actual property values.
+ * @param {Resource} details
+ * @param {Difference[]} checked results of a drift check started from this page
  */
-function sides(shown, checked) {
-  // The reason has the first difference only, and what was checked may be healed by now.
-  const differences = !hasDrifted(shown) ? [] : checked.length > 0 ? checked : shown.differences;
+function propertyTable(details, checked) {
+  // Prefer the drift check's result, which is complete, but ignore it once the drift has been repaired.
+  const differences = !hasDrifted(details) ? [] : checked.length > 0 ? checked : details.differences;
   const propertyOf = (/** @type {Difference} */ it) => it.path.split("/")[1];
-  const isKnown = shown.phase === "settled" && (!hasDrifted(shown) || differences.length > 0);
-  const isGone = hasDrifted(shown) && shown.observed === "absent";
-  const unseen = isGone ? "gone" : isKnown ? "no difference seen" : "not known";
+  const isKnown = details.phase === "settled" && (!hasDrifted(details) || differences.length > 0);
+  const isGone = hasDrifted(details) && details.observed === "absent";
+  const placeholder = isGone ? "missing" : isKnown ? "no drift detected" : "unknown";
   /** @type {Record<string, unknown>} */
-  const declared = shown.properties_json ? parse(shown.properties_json) : {};
-  const found = new Map(shown.attributes.map((it) => [it.name, it.json]));
-  const secrets = new Set(shown.attributes.filter((it) => it.sensitive).map((it) => it.name));
+  const declared = details.properties_json ? parse(details.properties_json) : {};
+  const found = new Map(details.attributes.map((it) => [it.name, it.json]));
+  const secrets = new Set(details.attributes.filter((it) => it.sensitive).map((it) => it.name));
   const names = [...new Set([...differences.map(propertyOf), ...Object.keys(declared), ...found.keys()])];
   if (names.length === 0) return [];
   const rows = (/** @type {string} */ property) => {
     const own = differences.filter((it) => propertyOf(it) === property);
-    if (own.length > 0) return own.map(differing);
-    const is = found.get(property);
+    if (own.length > 0) return own.map(differenceRow);
+    const actual = found.get(property);
     return el(
       "tr",
       { "data-key": property },
@@ -186,22 +195,22 @@ function sides(shown, checked) {
         {},
         !(property in declared)
           ? absent("not declared")
-          : declared[property] === null && shown.phase === "waiting"
-            ? absent("not known yet")
+          : declared[property] === null && details.phase === "waiting"
+            ? absent("known after apply")
             : secret(JSON.stringify(declared[property]), false),
       ),
       el(
         "td",
         {},
-        is ? secret(is, secrets.has(property)) : absent(unseen),
-        // Drift that is only reported leaves the attributes as they were.
-        is && hasDrifted(shown) ? absent(" before it drifted") : null,
+        actual ? secret(actual, secrets.has(property)) : absent(placeholder),
+        // Under the `report` drift policy, the stored attributes are not updated.
+        actual && hasDrifted(details) ? absent(" (before drift)") : null,
       ),
     );
   };
-  const head = ["Property", "Declared", "Found"].map((it) => el("th", { scope: "col" }, it));
+  const head = ["Property", "Desired", "Actual"].map((it) => el("th", { scope: "col" }, it));
   return [
-    el("h3", {}, "Declared and found"),
+    el("h3", {}, "Desired and actual state"),
     el(
       "div",
       { class: "scrolls" },
@@ -213,16 +222,20 @@ function sides(shown, checked) {
       ),
     ),
     differences.length > 0 && checked.length === 0
-      ? el("p", { class: "hint" }, "As it was when it was first seen to differ. Check looks again.")
+      ? el(
+          "p",
+          { class: "hint" },
+          "Values from when the drift was first detected. Use Check drift to refresh them.",
+        )
       : null,
   ];
 }
 
-/** @param {string} why */
-const absent = (why) => el("span", { class: "absent" }, why);
+/** @param {string} text */
+const absent = (text) => el("span", { class: "absent" }, text);
 
 /** @param {Difference} difference */
-const differing = ({ path, desired, found }) =>
+const differenceRow = ({ path, desired, found }) =>
   el(
     "tr",
     { class: "differs", "data-key": path },
@@ -232,18 +245,18 @@ const differing = ({ path, desired, found }) =>
 
 /**
  * @param {Ref} stack
- * @param {Resource} shown
+ * @param {Resource} details
  */
-function neighbours(stack, shown) {
+function dependencyLists(stack, details) {
   const list = (/** @type {string} */ title, /** @type {string[]} */ names) => {
     const link = (/** @type {string} */ it) =>
       el("li", {}, el("a", { href: toResource(stack, it) }, name(it)));
-    const rest = names.slice(NAMED);
+    const rest = names.slice(MAX_LISTED);
     return names.length === 0
       ? []
       : [
           el("h3", {}, title, " ", el("span", { class: "many" }, number(names.length))),
-          el("ul", { class: "names" }, ...names.slice(0, NAMED).map(link)),
+          el("ul", { class: "names" }, ...names.slice(0, MAX_LISTED).map(link)),
           rest.length > 0
             ? el(
                 "details",
@@ -254,5 +267,5 @@ function neighbours(stack, shown) {
             : null,
         ];
   };
-  return [...list("Requires", shown.requires), ...list("Required by", shown.required_by)];
+  return [...list("Depends on", details.requires), ...list("Required by", details.required_by)];
 }

@@ -1,10 +1,10 @@
-// What can be asked of one resource, as far as it makes sense now.
+// Action buttons for a resource, filtered by its current state.
 
-import { change } from "./api.js";
-import { ask } from "./dialog.js";
+import { mutate } from "./api.js";
+import { confirmDialog } from "./dialog.js";
 import { el } from "./dom.js";
 import { notice, perform } from "./notice.js";
-import { may } from "./session.js";
+import { hasRole } from "./session.js";
 
 /** @typedef {import("./types.js").Resource} Resource */
 
@@ -13,23 +13,23 @@ import { may } from "./session.js";
  * @param {Resource} resource
  */
 export function resourceActions(stack, resource) {
-  if (!may("operator", stack.namespace)) return null;
+  if (!hasRole("operator", stack.namespace)) return null;
   const { name, phase, type, hook, physical_id } = resource;
-  const about = { namespace: stack.namespace, stack: stack.name, name };
-  const verb = (/** @type {string} */ method, /** @type {object} */ more = {}) =>
-    change(method, (request_id) => ({ request_id, ...about, ...more }));
-  const now = (
+  const target = { namespace: stack.namespace, stack: stack.name, name };
+  const send = (/** @type {string} */ method, /** @type {object} */ fields = {}) =>
+    mutate(method, (request_id) => ({ request_id, ...target, ...fields }));
+  const actionButton = (
     /** @type {string} */ text,
-    /** @type {() => Promise<unknown>} */ act,
-    /** @type {string} */ done,
+    /** @type {() => Promise<unknown>} */ action,
+    /** @type {string} */ successMessage,
   ) => {
-    const click = () => perform(act, done);
+    const click = () => perform(action, successMessage);
     return el("button", { type: "button", "data-key": text, click }, text);
   };
-  const restart = () => change("Resources/Restart", () => ({ stack, name }));
+  const restart = () => mutate("Resources/Restart", () => ({ stack, name }));
   const buttons = [
     phase === "failed" || (phase === "waiting" && resource.attempts > 0)
-      ? now("Try again now", () => verb("Resources/Retry"), `${name} is tried again.`)
+      ? actionButton("Retry now", () => send("Resources/Retry"), `Retrying ${name}.`)
       : null,
     phase === "on_hold" || (phase === "unwanted" && resource.attempts > 0)
       ? el(
@@ -38,76 +38,88 @@ export function resourceActions(stack, resource) {
             type: "button",
             "data-key": "resolve",
             class: "main",
-            click: () => resolve(name, physical_id, verb),
+            click: () => resolve(name, physical_id, send),
           },
-          "Say what is there…",
+          "Resolve…",
         )
       : null,
-    hook ? now("Let it go on", () => verb("Signals/ClearHook", { hook }), `${name} goes on.`) : null,
-    // A wait condition is told through its handle.
-    (resource.awaits_signal && !type.endsWith("WaitCondition")) || type.endsWith("WaitConditionHandle")
-      ? el("button", { type: "button", "data-key": "signal", click: () => signal(name, verb) }, "Signal…")
+    hook
+      ? actionButton("Clear hook", () => send("Signals/ClearHook", { hook }), `Cleared the hook on ${name}.`)
       : null,
-    type === "Anneal::Process" && phase === "settled" ? now("Restart", restart, `${name} runs again.`) : null,
+    // A wait condition receives signals through its handle.
+    (resource.awaits_signal && !type.endsWith("WaitCondition")) || type.endsWith("WaitConditionHandle")
+      ? el("button", { type: "button", "data-key": "signal", click: () => signal(name, send) }, "Signal…")
+      : null,
+    type === "Anneal::Process" && phase === "settled"
+      ? actionButton("Restart", restart, `Restarted ${name}.`)
+      : null,
   ].filter(Boolean);
   return buttons.length > 0 ? el("div", { class: "buttons" }, ...buttons) : null;
 }
 
 /**
- * Nobody but a person can find out what became of it.
+ * Asks the operator for the actual state of a resource whose provider cannot determine it.
  * @param {string} name
- * @param {string} known its physical id
- * @param {(method: string, more: object) => Promise<unknown>} verb
+ * @param {string} physicalId the last known physical ID
+ * @param {(method: string, more: object) => Promise<unknown>} send
  */
-function resolve(name, known, verb) {
+function resolve(name, physicalId, send) {
   const absent = el("input", { type: "radio", name: "found", required: true });
   const present = el("input", { type: "radio", name: "found", required: true });
   const id = el("input", {
     type: "text",
     spellcheck: "false",
-    "aria-label": "Its id",
+    "aria-label": "Physical ID",
     input: () => (present.checked = true),
   });
-  id.value = known;
-  ask({
-    title: `What did you find of ${name}?`,
+  id.value = physicalId;
+  confirmDialog({
+    title: `Resolve ${name}`,
     body: [
-      el("p", {}, "Its provider can't find out what is there. Look yourself, then say it here."),
+      el(
+        "p",
+        {},
+        "The provider cannot determine whether the object exists. Check manually, then select the result.",
+      ),
       el(
         "label",
         { class: "choice" },
         absent,
-        "Nothing is there, or it is to stay where it is and be forgotten",
+        "The object does not exist, or should be left in place and no longer managed",
       ),
-      el("label", { class: "choice" }, present, "It is there, as"),
+      el("label", { class: "choice" }, present, "The object exists with this ID:"),
       id,
     ],
-    verb: "Say so",
+    verb: "Resolve",
     act: async () => {
-      await verb("Resources/Resolve", absent.checked ? { absent: true } : { present: id.value.trim() });
-      notice(`${name} goes on.`);
+      await send("Resources/Resolve", absent.checked ? { absent: true } : { present: id.value.trim() });
+      notice(`Resolved ${name}.`);
     },
   });
 }
 
 /**
- * What a server or script would tell once it is done.
+ * Asks for a JSON payload and sends it as a signal, as a server or script would on completion.
  * @param {string} name
- * @param {(method: string, more: object) => Promise<unknown>} verb
+ * @param {(method: string, more: object) => Promise<unknown>} send
  */
-function signal(name, verb) {
+function signal(name, send) {
   const json = el("textarea", { id: "told", rows: 4, spellcheck: "false" }, '{"status": "SUCCESS"}');
-  ask({
+  confirmDialog({
     title: `Signal ${name}?`,
     body: [
-      el("p", {}, "What waits for this goes on, as if the world outside had told it."),
-      el("label", { for: "told" }, "What is told, as a JSON object"),
+      el(
+        "p",
+        {},
+        "Sends the signal on behalf of the external system, which unblocks resources that are waiting for it.",
+      ),
+      el("label", { for: "told" }, "Payload (JSON object)"),
       json,
     ],
-    verb: "Signal",
+    verb: "Send signal",
     act: async () => {
-      await verb("Signals/Send", { json: json.value });
-      notice(`${name} was told.`);
+      await send("Signals/Send", { json: json.value });
+      notice(`Sent the signal to ${name}.`);
     },
   });
 }

@@ -1,22 +1,25 @@
-// The resources of a stack as a list, of which those are read that somebody looks for.
+// The Resources tab: a filterable list that loads more rows on demand.
 
 import { call } from "./api.js";
-import { el, put } from "./dom.js";
+import { el, render } from "./dom.js";
 import { hasDrifted } from "./drift.js";
-import { repeat } from "./live.js";
-import { refusal } from "./notice.js";
+import { poll } from "./live.js";
+import { errorView } from "./notice.js";
 import { badge, PHASES } from "./phases.js";
-import { remember, toResource } from "./route.js";
+import { setQuery, toResource } from "./route.js";
 import { rows } from "./rows.js";
-import { name, number, plain } from "./words.js";
+import { count, name, number, displayLabel } from "./words.js";
 
 /** @typedef {import("./types.js").Resource} Resource */
 
-/** So many are read at first, and as many more whenever somebody comes to the end of the list. */
-const PAGE = 300;
-/** Between two readings while the stack changes: at least this, and so many times what the last one took. */
-const [PAUSE_MS, SHARE] = [1000, 5];
-/** No phase to the member, but people look for it among them. */
+/** Number of resources loaded initially, and again whenever the user scrolls to the end. */
+const PAGE_SIZE = 300;
+/**
+ * While the stack is changing, reloads are separated by a minimum delay and by a multiple of the last
+ * reload's duration.
+ */
+const [MIN_RELOAD_MS, BACKOFF_FACTOR] = [1000, 5];
+/** Not a phase in the API, but users expect to find it in the phase filter. */
 const DRIFTED = "drifted";
 
 /**
@@ -24,12 +27,12 @@ const DRIFTED = "drifted";
  * @returns {import("./stack.js").StackView}
  */
 export function resourcesView({ ref, signal }) {
-  const words = new URLSearchParams(location.search);
-  const asked = {
-    q: words.get("q") ?? "",
-    phase: words.get("phase") ?? "",
-    type: words.get("type") ?? "",
-    in: words.get("in") ?? "",
+  const query = new URLSearchParams(location.search);
+  const filters = {
+    q: query.get("q") ?? "",
+    phase: query.get("phase") ?? "",
+    type: query.get("type") ?? "",
+    in: query.get("in") ?? "",
   };
   /** @type {Resource[]} */
   let found = [];
@@ -46,20 +49,20 @@ export function resourcesView({ ref, signal }) {
   /** @type {HTMLInputElement} */
   const search = el("input", {
     type: "search",
-    "aria-label": "Name, or a part of it",
+    "aria-label": "Search by name",
     placeholder: "Search by name",
     spellcheck: "false",
-    input: () => ask({ q: search.value }),
+    input: () => setFilters({ q: search.value }),
   });
-  search.value = asked.q;
+  search.value = filters.q;
   /** @type {HTMLSelectElement} */
   const phases = el(
     "select",
-    { "aria-label": "Phase", change: () => ask({ phase: phases.value }) },
+    { "aria-label": "Phase", change: () => setFilters({ phase: phases.value }) },
     el("option", { value: "" }, "All phases"),
-    ...[...PHASES, DRIFTED].map((it) => el("option", { value: it }, plain(it))),
+    ...[...PHASES, DRIFTED].map((it) => el("option", { value: it }, displayLabel(it))),
   );
-  phases.value = asked.phase;
+  phases.value = filters.phase;
   const type = el("div", {});
   const state = el("p", { class: "hint", role: "status" });
   const element = el(
@@ -70,60 +73,67 @@ export function resourcesView({ ref, signal }) {
     list.element,
   );
 
-  /** @param {Partial<typeof asked>} more */
-  function ask(more) {
-    Object.assign(asked, more);
-    remember(asked);
-    again();
+  /** @param {Partial<typeof filters>} changes */
+  function setFilters(changes) {
+    Object.assign(filters, changes);
+    setQuery(filters);
+    reload();
   }
 
-  /** @param {Resource} it */
-  function row(it) {
+  /** @param {Resource} resource */
+  function row(resource) {
     return [
       el(
         "span",
         { class: "status" },
-        hasDrifted(it)
+        hasDrifted(resource)
           ? badge(DRIFTED)
-          : badge(it.phase, it.action && it.phase === "in_flight" ? it.action : undefined),
+          : badge(
+              resource.phase,
+              resource.action && resource.phase === "in_flight" ? resource.action : undefined,
+            ),
       ),
-      el("span", { class: "what" }, el("a", { href: toResource(ref, it.name) }, name(it.name))),
-      el("span", { class: "kind" }, it.type),
-      el("span", { class: "last", title: it.reason }, it.reason || el("bdi", {}, it.physical_id)),
+      el("span", { class: "what" }, el("a", { href: toResource(ref, resource.name) }, name(resource.name))),
+      el("span", { class: "kind" }, resource.type),
+      el(
+        "span",
+        { class: "last", title: resource.reason },
+        resource.reason || el("bdi", {}, resource.physical_id),
+      ),
     ];
   }
 
-  function again() {
+  function reload() {
     reading.abort();
-    const mine = (reading = new AbortController()).signal;
+    const readSignal = (reading = new AbortController()).signal;
     [found, page_token, isReading, hasChanged] = [[], "", false, true];
-    put(
+    render(
       type,
-      asked.type || asked.in
+      filters.type || filters.in
         ? el(
             "button",
-            { type: "button", click: () => ask({ type: "", in: "" }) },
-            `Only ${asked.type || "these"}${asked.in ? ` in ${asked.in}` : ""} ×`,
+            { type: "button", click: () => setFilters({ type: "", in: "" }) },
+            `Filter: ${filters.type || "resources"}${filters.in ? ` in ${filters.in}` : ""} ×`,
           )
         : null,
     );
-    repeat(mine, async () => {
-      const began = Date.now();
+    poll(readSignal, async () => {
+      const startedAt = Date.now();
       if (hasChanged && !isReading) {
         hasChanged = false;
-        await read([], "", Math.max(PAGE, found.length), mine);
+        await read([], "", Math.max(PAGE_SIZE, found.length), readSignal);
       }
-      return Math.max(PAUSE_MS, SHARE * (Date.now() - began));
-    }).catch((error) => put(state, refusal(error)));
+      return Math.max(MIN_RELOAD_MS, BACKOFF_FACTOR * (Date.now() - startedAt));
+    }).catch((error) => render(state, errorView(error)));
   }
 
   /**
    * @param {Resource[]} before
-   * @param {string} token where those end
-   * @param {number} wanted
-   * @param {AbortSignal} mine
+   * @param {string} token page token that follows `before`
+   * @param {number} limit
+   * @param {AbortSignal} readSignal
    */
-  async function read(before, token, wanted, mine) {
+  async function read(before, token, limit, readSignal) {
     const next = [...before];
     isReading = true;
     try {
@@ -131,29 +141,31 @@ export function resourcesView({ ref, signal }) {
         const request = {
           stack: ref,
           brief: true,
-          page_size: wanted - next.length,
+          page_size: limit - next.length,
           page_token: token,
-          types: asked.type ? [asked.type] : [],
-          phases: asked.phase && asked.phase !== DRIFTED ? [asked.phase] : [],
-          drifted: asked.phase === DRIFTED,
-          name_contains: asked.q.trim(),
-          place: asked.in,
+          types: filters.type ? [filters.type] : [],
+          phases: filters.phase && filters.phase !== DRIFTED ? [filters.phase] : [],
+          drifted: filters.phase === DRIFTED,
+          name_contains: filters.q.trim(),
+          place: filters.in,
         };
-        const page = await call("Resources/List", request, mine);
+        const page = await call("Resources/List", request, readSignal);
         next.push(...page.resources);
         token = page.next_page_token;
-      } while (token && next.length < wanted);
+      } while (token && next.length < limit);
     } catch (error) {
       hasChanged = true;
       throw error;
     } finally {
-      if (!mine.aborted) isReading = false;
+      if (!readSignal.aborted) isReading = false;
     }
-    if (mine.aborted) return;
+    if (readSignal.aborted) return;
     [found, page_token] = [next, token];
     list.set(found);
-    const said = token ? `The first ${number(found.length)}` : `${number(found.length)} found`;
-    put(state, found.length === 0 ? "No resource is like this." : said);
+    const summary = token
+      ? `Showing the first ${number(found.length)}`
+      : `${count(found.length, "resource")} found`;
+    render(state, found.length === 0 ? "No matching resources." : summary);
   }
 
   addEventListener(
@@ -161,13 +173,13 @@ export function resourcesView({ ref, signal }) {
     () => {
       const isNear = list.element.getBoundingClientRect().bottom < innerHeight + 1000;
       if (!page_token || !isNear || isReading) return;
-      // After a failure all is read again, which tells what is wrong.
-      read(found, page_token, found.length + PAGE, reading.signal).catch(() => {});
+      // A failure triggers a full reload, which reports the error.
+      read(found, page_token, found.length + PAGE_SIZE, reading.signal).catch(() => {});
     },
     { passive: true, signal },
   );
   signal.addEventListener("abort", () => reading.abort(), { once: true });
-  again();
+  reload();
   const changed = () => void (hasChanged = true);
-  return { element, changed, happened: changed };
+  return { element, changed, onEvent: changed };
 }

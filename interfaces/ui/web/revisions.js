@@ -1,15 +1,15 @@
-// Who changed a stack, what differs from now, and the way back.
+// The Revisions tab: revision history, diffs against the current revision, and rollback.
 
-import { call, change } from "./api.js";
+import { call, mutate } from "./api.js";
 import { changes } from "./changes.js";
-import { ask } from "./dialog.js";
-import { el, put } from "./dom.js";
-import { insist } from "./live.js";
-import { notice, refusal } from "./notice.js";
-import { go, toStack } from "./route.js";
-import { author, may } from "./session.js";
-import { wholeText } from "./submission.js";
-import { done, name, parse, time } from "./words.js";
+import { confirmDialog } from "./dialog.js";
+import { el, render } from "./dom.js";
+import { retry } from "./live.js";
+import { notice, errorView } from "./notice.js";
+import { navigate, toStack } from "./route.js";
+import { author, hasRole } from "./session.js";
+import { downloadText } from "./submission.js";
+import { pastTense, name, parse, time } from "./words.js";
 
 /** @typedef {import("./types.js").Revision} Revision */
 /** @typedef {import("./types.js").Stack} Stack */
@@ -24,7 +24,7 @@ import { done, name, parse, time } from "./words.js";
 export function revisionsView({ ref, stack, signal }) {
   let newest = -1;
   let settled = -1;
-  const list = el("ol", { class: "revisions", "aria-label": "Revisions, the newest first" });
+  const list = el("ol", { class: "revisions", "aria-label": "Revisions, newest first" });
   const hint = el("p", { class: "hint" }, "Loading");
 
   async function load() {
@@ -37,48 +37,50 @@ export function revisionsView({ ref, stack, signal }) {
       page_token = page.next_page_token;
     } while (page_token);
     hint.hidden = true;
-    put(list, ...revisions.reverse().map(row));
+    render(list, ...revisions.reverse().map(row));
   }
 
-  /** @param {Revision} it */
-  function row(it) {
+  /** @param {Revision} entry */
+  function row(entry) {
     const compare = async () => {
-      // Looked up: a row that is drawn again keeps its first elements.
-      const place = /** @type {Element} */ (list.querySelector(`[data-key="${it.revision}"] > [aria-live]`));
-      put(place, el("p", { class: "hint" }, "Comparing"));
+      // Query the DOM, because a re-rendered row reuses its original elements.
+      const container = /** @type {Element} */ (
+        list.querySelector(`[data-key="${entry.revision}"] > [aria-live]`)
+      );
+      render(container, el("p", { class: "hint" }, "Comparing…"));
       try {
-        const title = `Going back to revision ${it.revision} would do this to the declaration:`;
-        put(place, ...(await comparison(ref, it.revision, title, signal)));
+        const title = `Rolling back to revision ${entry.revision} would make these changes to the definition:`;
+        render(container, ...(await comparison(ref, entry.revision, title, signal)));
       } catch (error) {
-        put(place, refusal(error));
+        render(container, errorView(error));
       }
     };
-    const what =
-      it.change === "rollback"
-        ? `back to ${it.rollback_to ? `revision ${it.rollback_to}` : "nothing"}`
-        : done(it.change);
-    const isOld = !it.current && it.change !== "delete";
+    const description =
+      entry.change === "rollback"
+        ? `rolled back to ${entry.rollback_to ? `revision ${entry.rollback_to}` : "an empty stack"}`
+        : pastTense(entry.change);
+    const isOld = !entry.current && entry.change !== "delete";
     return el(
       "li",
-      { "data-key": it.revision },
+      { "data-key": entry.revision },
       el(
         "div",
         { class: "line" },
-        el("strong", {}, String(it.revision)),
+        el("strong", {}, String(entry.revision)),
         el(
           "span",
           { class: "what" },
-          what,
+          description,
           " ",
-          time(it.time_ms),
-          it.by ? " by " : null,
-          it.by ? name(it.by, "by") : null,
+          time(entry.time_ms),
+          entry.by ? " by " : null,
+          entry.by ? name(entry.by, "by") : null,
         ),
-        it.current ? el("span", { class: "mark" }, "declared now") : null,
-        it.settled ? el("span", { class: "mark" }, "settled last") : null,
-        isOld ? el("button", { type: "button", click: compare }, "Compare with now") : null,
-        isOld && may("operator", ref.namespace)
-          ? el("button", { type: "button", click: () => back(it.revision) }, "Go back to it…")
+        entry.current ? el("span", { class: "mark" }, "current") : null,
+        entry.settled ? el("span", { class: "mark" }, "last settled") : null,
+        isOld ? el("button", { type: "button", click: compare }, "Show diff") : null,
+        isOld && hasRole("operator", ref.namespace)
+          ? el("button", { type: "button", click: () => confirmRollback(entry.revision) }, "Roll back…")
           : null,
       ),
       el("div", { "aria-live": "polite" }),
@@ -86,57 +88,57 @@ export function revisionsView({ ref, stack, signal }) {
   }
 
   /** @param {number} to_revision */
-  function back(to_revision) {
-    const found = el("div", { class: "scrolls" }, el("p", { class: "hint" }, "Comparing"));
+  function confirmRollback(to_revision) {
+    const diffContainer = el("div", { class: "scrolls" }, el("p", { class: "hint" }, "Comparing…"));
     const base_revision = stack()?.revision;
-    comparison(ref, to_revision, "This changes:", signal).then(
-      (told) => put(found, ...told),
-      (error) => put(found, refusal(error)),
+    comparison(ref, to_revision, "Changes:", signal).then(
+      (elements) => render(diffContainer, ...elements),
+      (error) => render(diffContainer, errorView(error)),
     );
-    ask({
-      title: `Go back to revision ${to_revision}?`,
-      body: [el("p", {}, "It is declared again as a new revision."), found],
-      verb: "Go back",
+    confirmDialog({
+      title: `Roll back to revision ${to_revision}?`,
+      body: [el("p", {}, "The rollback creates a new revision with the earlier definition."), diffContainer],
+      verb: "Roll back",
       act: async () => {
-        await change("Stacks/Rollback", (request_id) => ({
+        await mutate("Stacks/Rollback", (request_id) => ({
           ...ref,
           request_id,
           by: author(),
           to_revision,
           base_revision,
         }));
-        notice(`${ref.name} goes back to revision ${to_revision}.`);
-        go(toStack(ref));
+        notice(`Rolling back ${ref.name} to revision ${to_revision}.`);
+        navigate(toStack(ref));
       },
     });
   }
 
   return {
     element: el("div", { class: "wide" }, hint, list),
-    changed(/** @type {Stack} */ now) {
-      if (now.revision === newest && now.settled_revision === settled) return;
-      [newest, settled] = [now.revision, now.settled_revision];
-      if (now.status !== "deleted")
-        insist(signal, load).catch((error) => signal.aborted || put(hint, refusal(error)));
+    changed(/** @type {Stack} */ current) {
+      if (current.revision === newest && current.settled_revision === settled) return;
+      [newest, settled] = [current.revision, current.settled_revision];
+      if (current.status !== "deleted")
+        retry(signal, load).catch((error) => signal.aborted || render(hint, errorView(error)));
     },
   };
 }
 
 /**
- * What a stack declared, as it can be exported.
+ * Fetches the exported definition of a stack revision.
  * @param {Ref} ref
- * @param {number} revision 0: now
+ * @param {number} revision 0 for the current revision
  * @param {AbortSignal} signal
  * @returns {Promise<Tree>}
  */
-export async function declared(ref, revision, signal) {
-  return parse(await wholeText("Stacks/Export", { ...ref, revision }, signal));
+export async function fetchExport(ref, revision, signal) {
+  return parse(await downloadText("Stacks/Export", { ...ref, revision }, signal));
 }
 
 /**
  * @param {Ref} ref
  * @param {number} revision
- * @param {string} title stands above differences, if there are any
+ * @param {string} title shown above the differences, if any
  * @param {AbortSignal} signal
  */
 async function comparison(ref, revision, title, signal) {
@@ -145,21 +147,21 @@ async function comparison(ref, revision, title, signal) {
   const { parameters } = await call("Stacks/Show", ref, signal);
   const hint = (/** @type {string} */ text) => el("p", { class: "hint" }, text);
   return [
-    ...(items.length > 0 ? [hint(title), changes(items)] : [hint("No difference is seen.")]),
-    // An export leaves them out.
+    ...(items.length > 0 ? [hint(title), changes(items)] : [hint("No differences found.")]),
+    // Exports omit the values of hidden parameters.
     parameters.some((it) => it.hidden) && hint("The values of hidden parameters are not compared."),
   ];
 }
 
 /**
- * What an earlier revision declares otherwise.
+ * Returns the changes from the current revision to `revision`.
  * @param {Ref} ref
  * @param {number} revision
  * @param {AbortSignal} signal
  * @returns {Promise<Item[]>}
  */
 async function differences(ref, revision, signal) {
-  const [now, then] = [await declared(ref, 0, signal), await declared(ref, revision, signal)];
+  const [current, target] = [await fetchExport(ref, 0, signal), await fetchExport(ref, revision, signal)];
   /** @param {Tree} it */
   const parts = (it) => {
     const { resources = {}, parameters = {}, outputs = {}, ...sections } = it.template ?? {};
@@ -169,32 +171,33 @@ async function differences(ref, revision, signal) {
       parameter: parameters,
       value: values,
       output: outputs,
-      // Conditions or a registry decide as much as the resources do.
+      // Other sections, such as conditions or the resource registry, affect the result as much as resources
+      // do.
       section: sections,
       environment,
       file: Object.fromEntries(Object.entries(it.files ?? {}).map(([name, content]) => [name, { content }])),
     };
   };
-  const [a, b] = [parts(now), parts(then)];
+  const [a, b] = [parts(current), parts(target)];
   const kinds = /** @type {(keyof typeof a)[]} */ (Object.keys(a));
   return kinds.flatMap((kind) => compare(kind, a[kind], b[kind]));
 }
 
 /**
  * @param {string} kind
- * @param {Tree} now
- * @param {Tree} then
+ * @param {Tree} current
+ * @param {Tree} target
  * @returns {Item[]}
  */
-function compare(kind, now, then) {
-  const sides = [now, then].map((it) => new Map(Object.entries(it ?? {})));
+function compare(kind, current, target) {
+  const sides = [current, target].map((it) => new Map(Object.entries(it ?? {})));
   const names = [...new Set(sides.flatMap((it) => [...it.keys()]))];
   return names.flatMap((name) => {
     const [a, b] = sides.map((it) => it.get(name));
     if (JSON.stringify(a) === JSON.stringify(b)) return [];
     const type = kind === "resource" ? String((b ?? a)?.type ?? "") : kind;
     const action = a === undefined ? "create" : b === undefined ? "delete" : "update";
-    const [before, after] = [flat(a), flat(b)];
+    const [before, after] = [flatten(a), flatten(b)];
     const keys = [...new Set([...Object.keys(before), ...Object.keys(after)])].filter(
       (key) => before[key] !== after[key],
     );
@@ -210,11 +213,11 @@ function compare(kind, now, then) {
 }
 
 /**
- * Each property by itself; what else there is to say of a resource stands beside these.
+ * Flattens a definition into a single map of its properties and other keys, with JSON-encoded values.
  * @param {unknown} tree
  * @returns {Record<string, string>}
  */
-function flat(tree) {
+function flatten(tree) {
   if (tree === undefined) return {};
   if (!JSON.stringify(tree).startsWith("{")) return { value: JSON.stringify(tree) };
   const { properties = {}, ...rest } = /** @type {Tree} */ (tree);

@@ -1,9 +1,9 @@
-// Which page an address means, and the address of each page.
+// Client-side routing: parses and builds the UI's URLs.
 
 /** @typedef {"graph"|"resources"|"events"|"outputs"|"revisions"|"change"} View */
 /**
  * @typedef {{page: "stacks"} | {page: "cluster"} | {page: "new"} | {page: "none"}
- *   | {page: "stack", namespace: string, name: string, view: View, resource: string}} Place
+ *   | {page: "stack", namespace: string, name: string, view: View, resource: string}} Route
  */
 
 const ROOT = "/ui/";
@@ -11,9 +11,9 @@ const VIEWS = ["resources", "events", "outputs", "revisions", "change"];
 
 /**
  * @param {string} path
- * @returns {Place}
+ * @returns {Route}
  */
-export function read(path) {
+export function parseRoute(path) {
   /** @type {string[]} */
   let parts;
   try {
@@ -27,8 +27,8 @@ export function read(path) {
   if (!namespace) return { page };
   if (!name) return { page: "none" };
   if (view === "resource" && resource) return { page: "stack", namespace, name, view: "graph", resource };
-  const known = /** @type {View} */ (VIEWS.includes(view) ? view : "graph");
-  return { page: "stack", namespace, name, view: known, resource: "" };
+  const validView = /** @type {View} */ (VIEWS.includes(view) ? view : "graph");
+  return { page: "stack", namespace, name, view: validView, resource: "" };
 }
 
 /**
@@ -47,14 +47,14 @@ export function toStack({ namespace, name }, view = "") {
 export const toResource = (stack, resource) => toStack(stack, `resource/${encodeURIComponent(resource)}`);
 
 /** @type {() => void} */
-let moved = () => {};
+let onNavigate = () => {};
 
 /**
- * Has addresses of these pages opened without loading anything anew.
+ * Intercepts internal links and history navigation, so that they do not reload the page.
  * @param {() => void} show
  */
-export function begin(show) {
-  moved = show;
+export function startRouter(show) {
+  onNavigate = show;
   window.addEventListener("popstate", show);
   document.addEventListener("click", (event) => {
     const link = event.target instanceof Element ? event.target.closest("a") : null;
@@ -62,22 +62,22 @@ export function begin(show) {
     if (!link || !isPlain || event.defaultPrevented || link.target || link.hasAttribute("download")) return;
     if (link.origin !== location.origin || !link.pathname.startsWith(ROOT) || link.hash) return;
     event.preventDefault();
-    go(link.pathname + link.search);
+    navigate(link.pathname + link.search);
   });
 }
 
-/** @param {string} address */
-export function go(address) {
-  if (address !== location.pathname + location.search) history.pushState(null, "", address);
-  moved();
+/** @param {string} url */
+export function navigate(url) {
+  if (url !== location.pathname + location.search) history.pushState(null, "", url);
+  onNavigate();
 }
 
 /**
- * The same page with other words in its address, such as what is searched for.
- * @param {Record<string, string>} words
+ * Replaces the current URL's query string, for example to record search filters.
+ * @param {Record<string, string>} parameters
  */
-export function remember(words) {
-  const query = new URLSearchParams(Object.entries(words).filter(([, value]) => value !== ""));
+export function setQuery(parameters) {
+  const query = new URLSearchParams(Object.entries(parameters).filter(([, value]) => value !== ""));
   const text = query.toString();
   history.replaceState(history.state, "", location.pathname + (text ? `?${text}` : ""));
 }

@@ -1,70 +1,77 @@
-// Who looks at the pages, and what they may do.
+// The current user's identity, permissions and session.
 
-import { call, KEY, shown } from "./api.js";
+import { call, SESSION_KEY, sessionHeaders } from "./api.js";
 
 /** @typedef {import("./types.js").WhoAmI} WhoAmI */
 
 const ROLES = ["viewer", "operator", "admin"];
 
 /** @type {WhoAmI | null} */
-let me = null;
+let currentUser = null;
 
-export async function learn() {
-  me = /** @type {WhoAmI} */ (await call("Access/WhoAmI", {}));
-  return me;
+export async function loadIdentity() {
+  currentUser = /** @type {WhoAmI} */ (await call("Access/WhoAmI", {}));
+  return currentUser;
 }
 
 /**
- * Whether somebody has a role in a namespace; without one, in all of them and the cluster itself.
+ * Returns whether the user has `role` in `namespace`. Without a namespace, the role must be cluster-wide.
  * @param {"viewer"|"operator"|"admin"} role
  * @param {string} [namespace]
  */
-export function may(role, namespace) {
-  const grants = me?.grants ?? [];
-  const isEnough = (/** @type {string} */ has) => ROLES.indexOf(has) >= ROLES.indexOf(role);
+export function hasRole(role, namespace) {
+  const grants = currentUser?.grants ?? [];
+  const isSufficient = (/** @type {string} */ granted) => ROLES.indexOf(granted) >= ROLES.indexOf(role);
   return grants.some((grant) => {
-    const isEverywhere = grant.namespace === undefined || grant.namespace === null;
-    return isEnough(grant.role) && (isEverywhere || grant.namespace === namespace);
+    const isClusterWide = grant.namespace === undefined || grant.namespace === null;
+    return isSufficient(grant.role) && (isClusterWide || grant.namespace === namespace);
   });
 }
 
-/** Namespaces that somebody has a role in, if it is not all of them. */
+/** Returns the namespaces in which the user has a role, or `null` if the user has cluster-wide access. */
 export function ownNamespaces() {
-  if (may("viewer")) return null;
-  return [...new Set((me?.grants ?? []).map((grant) => grant.namespace ?? ""))];
+  if (hasRole("viewer")) return null;
+  return [...new Set((currentUser?.grants ?? []).map((grant) => grant.namespace ?? ""))];
 }
 
-/** Whether there is a session that can be ended. */
-export const isSignedIn = () => localStorage.getItem(KEY) !== null;
+/** Returns whether the browser has a session to sign out of. */
+export const isSignedIn = () => localStorage.getItem(SESSION_KEY) !== null;
 
 /** @param {WhoAmI} who */
-export function inWords(who) {
-  if (who.known_by === "nothing") return "anybody";
-  if (who.known_by === "user") return who.name ? `user ${who.name}` : "a user of this machine";
-  return who.name || who.id || who.known_by;
+export const authMethod = ({ known_by }) =>
+  known_by === "nothing" ? "none" : known_by === "visitor" ? "external service" : known_by;
+
+/** @param {WhoAmI} identity */
+export function displayName(identity) {
+  if (identity.known_by === "nothing") return "anonymous";
+  if (identity.known_by === "user") return identity.name ? `user ${identity.name}` : "local user";
+  return identity.name || identity.id || identity.known_by;
 }
 
-/** Who asks, as it is kept with a change; the member adds the certificate or token by which it knows them. */
-export const author = () => (me?.known_by === "user" ? `user ${me.name}, in a browser` : "in a browser");
+/**
+ * Returns the author to record with a change. The member appends the caller's certificate or token identity.
+ */
+export const author = () =>
+  currentUser?.known_by === "user" ? `user ${currentUser.name}, in a browser` : "in a browser";
 
 /**
- * Shows a code or a token once; the browser has a session from then on.
- * @param {{code: string} | {token: string}} shown
- * @returns {Promise<string>} why not; empty if it was enough
+ * Exchanges a sign-in code or a token for a browser session.
+ * @param {{code: string} | {token: string}} credentials
+ * @returns {Promise<string>} an error message, or an empty string on success
  */
-export async function signIn(shown) {
-  const body = JSON.stringify(shown);
+export async function signIn(credentials) {
+  const body = JSON.stringify(credentials);
   const headers = { "content-type": "application/json" };
   try {
-    const answer = await fetch("/ui/session", { method: "POST", headers, body });
-    if (answer.ok) localStorage.setItem(KEY, (await answer.json()).key);
-    return answer.ok ? "" : (await answer.text()).trim() || `the member answered with ${answer.status}`;
+    const response = await fetch("/ui/session", { method: "POST", headers, body });
+    if (response.ok) localStorage.setItem(SESSION_KEY, (await response.json()).key);
+    return response.ok ? "" : (await response.text()).trim() || `the member returned HTTP ${response.status}`;
   } catch {
-    return `no answer from ${location.host}`;
+    return `no response from ${location.host}`;
   }
 }
 
 export async function signOut() {
-  await fetch("/ui/session", { method: "DELETE", headers: shown() });
-  localStorage.removeItem(KEY);
+  await fetch("/ui/session", { method: "DELETE", headers: sessionHeaders() });
+  localStorage.removeItem(SESSION_KEY);
 }

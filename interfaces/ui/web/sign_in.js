@@ -1,14 +1,14 @@
-// The way in for somebody whom the member does not know yet.
+// The sign-in page.
 
-import { el, put } from "./dom.js";
+import { el, render } from "./dom.js";
 import { signIn } from "./session.js";
 
 /**
- * @param {string} why
- * @param {() => void} done
+ * @param {string} message
+ * @param {() => void} onSignedIn
  */
-export function signInPage(why, done) {
-  const problem = el("p", { class: "problem", role: "alert" }, why);
+export function signInPage(message, onSignedIn) {
+  const problem = el("p", { class: "problem", role: "alert" }, message);
   const token = el("input", {
     id: "token",
     type: "password",
@@ -19,9 +19,9 @@ export function signInPage(why, done) {
   });
   const submit = async (/** @type {Event} */ event) => {
     event.preventDefault();
-    const refused = await signIn({ token: token.value.trim() });
-    if (!refused) return done();
-    put(problem, refused);
+    const error = await signIn({ token: token.value.trim() });
+    if (!error) return onSignedIn();
+    render(problem, error);
     token.select();
   };
   return el(
@@ -29,12 +29,8 @@ export function signInPage(why, done) {
     { class: "sign-in" },
     el("h1", { tabindex: "-1" }, "Sign in"),
     problem,
-    el("h2", {}, "From a shell"),
-    el(
-      "p",
-      {},
-      "Where your commands reach this cluster, this prints an address that signs this browser in as you:",
-    ),
+    el("h2", {}, "With the CLI"),
+    el("p", {}, "Run this command in a shell with access to the cluster to get a sign-in link:"),
     el("pre", {}, "anneal ui"),
     el("h2", {}, "With a token"),
     el(
@@ -45,7 +41,7 @@ export function signInPage(why, done) {
       el(
         "p",
         { class: "hint" },
-        "An administrator makes one with ",
+        "An administrator can create a token with ",
         el("code", {}, "anneal token create"),
         ".",
       ),

@@ -1,42 +1,42 @@
-// One stack: what it is doing, what holds it up, and a page for each of its sides.
+// The stack page: header, status and tabs.
 
-import { call, CallError, change, Code, wordsOf } from "./api.js";
+import { call, CallError, mutate, Code, errorMessage } from "./api.js";
 import { actions, isPaused } from "./actions.js";
 import { changeView } from "./change.js";
-import { el, put } from "./dom.js";
+import { el, render } from "./dom.js";
 import { eventsView } from "./events_view.js";
-import { insist } from "./live.js";
-import { notice, refusal } from "./notice.js";
+import { retry } from "./live.js";
+import { notice, errorView } from "./notice.js";
 import { outputsView } from "./outputs.js";
-import { badge, bar, inWords } from "./phases.js";
-import { picture } from "./picture.js";
+import { badge, bar, describeCounts } from "./phases.js";
+import { graphView } from "./picture.js";
 import { resourcesView } from "./resources.js";
 import { revisionsView } from "./revisions.js";
 import { toStack } from "./route.js";
-import { may } from "./session.js";
+import { hasRole } from "./session.js";
 import { watch } from "./watch.js";
-import { count, done, name, number, plain, time } from "./words.js";
+import { count, pastTense, name, number, displayLabel, time } from "./words.js";
 
 /** @typedef {import("./types.js").Stack} Stack */
 /** @typedef {import("./types.js").StackEvent} StackEvent */
 /** @typedef {import("./types.js").Checked} Checked */
 /** @typedef {import("./types.js").Revision} Revision */
-/** @typedef {import("./route.js").Place} Place */
-/** @typedef {Extract<Place, {page: "stack"}>} StackPlace */
+/** @typedef {import("./route.js").Route} Route */
+/** @typedef {Extract<Route, {page: "stack"}>} StackRoute */
 /**
- * What the views of a stack know of it.
+ * State that the stack page shares with its tabs.
  * @typedef {object} Context
  * @property {{namespace: string, name: string}} ref
- * @property {() => Stack | null} stack as it is now
- * @property {() => Checked | null} checked what the last look has found
- * @property {AbortSignal} signal ends with the view
+ * @property {() => Stack | null} stack returns the latest state
+ * @property {() => Checked | null} checked returns the result of the latest drift check
+ * @property {AbortSignal} signal aborted when the view controller
  */
 /**
  * @typedef {object} StackView
  * @property {HTMLElement} element
  * @property {(stack: Stack) => void} [changed]
- * @property {(event: StackEvent) => void} [happened]
- * @property {(place: StackPlace) => void} [move]
+ * @property {(event: StackEvent) => void} [onEvent]
+ * @property {(place: StackRoute) => void} [move]
  */
 
 /** @type {[import("./route.js").View, string][]} */
@@ -49,57 +49,57 @@ const VIEWS = [
 ];
 
 /**
- * @param {StackPlace} first
+ * @param {StackRoute} first
  * @param {AbortSignal} signal
  */
 export function stackPage(first, signal) {
   const ref = { namespace: first.namespace, name: first.name };
-  let place = first;
+  let route = first;
   /** @type {Stack | null} */
   let stack = null;
   /** @type {Revision | null} */
   let newest = null;
   /** @type {Checked | null} */
   let checked = null;
-  /** @type {{is: StackView, closes: AbortController} | null} */
+  /** @type {{content: StackView, controller: AbortController} | null} */
   let view = null;
   let announced = "";
-  let isLost = false;
-  /** The revision about which somebody was asked who made it. */
-  let asked = -1;
+  let hasWatchFailed = false;
+  /** The revision whose author was last requested. */
+  let requestedRevision = -1;
 
   const head = el("div", { class: "stack-head" });
-  const said = el("p", { class: "unseen", role: "status" });
-  const tabs = el("nav", { class: "tabs", "aria-label": `Sides of ${ref.name}` });
+  const liveRegion = el("p", { class: "unseen", role: "status" });
+  const tabs = el("nav", { class: "tabs", "aria-label": `Views of ${ref.name}` });
   const body = el("div", { class: "body" });
-  const element = el("div", { class: "page" }, head, said, tabs, body);
+  const element = el("div", { class: "page" }, head, liveRegion, tabs, body);
 
   function open() {
-    view?.closes.abort();
-    const closes = new AbortController();
-    signal.addEventListener("abort", () => closes.abort(), { signal: closes.signal });
+    view?.controller.abort();
+    const controller = new AbortController();
+    signal.addEventListener("abort", () => controller.abort(), { signal: controller.signal });
     /** @type {Context} */
-    const context = { ref, stack: () => stack, checked: () => checked, signal: closes.signal };
-    const make = {
-      graph: picture,
+    const context = { ref, stack: () => stack, checked: () => checked, signal: controller.signal };
+    const createView = {
+      graph: graphView,
       resources: resourcesView,
       events: eventsView,
       outputs: outputsView,
       revisions: revisionsView,
       change: changeView,
-    }[place.view];
-    view = { is: make(context, place), closes };
-    body.replaceChildren(view.is.element);
-    if (stack) view.is.changed?.(stack);
+    }[route.view];
+    view = { content: createView(context, route), controller };
+    body.replaceChildren(view.content.element);
+    if (stack) view.content.changed?.(stack);
   }
 
   function draw() {
     const link = (/** @type {string} */ key, /** @type {string} */ text) =>
-      el("a", { href: toStack(ref, key), "aria-current": place.view === key ? "page" : null }, text);
-    put(
+      el("a", { href: toStack(ref, key), "aria-current": route.view === key ? "page" : null }, text);
+    render(
       tabs,
       ...VIEWS.map(([key, text]) => link(key, text)),
-      may("operator", ref.namespace) && stack?.status !== "deleted" ? link("change", "Change") : null,
+      hasRole("operator", ref.namespace) && stack?.status !== "deleted" ? link("change", "Edit") : null,
     );
     const title = el(
       "h1",
@@ -107,10 +107,11 @@ export function stackPage(first, signal) {
       ref.namespace === "default" ? null : name(`${ref.namespace}/`, "namespace"),
       name(ref.name),
     );
-    if (!stack) return put(head, el("div", { class: "title" }, title));
+    if (!stack) return render(head, el("div", { class: "title" }, title));
     announce(stack);
-    if (stack.status === "deleted") return put(head, el("div", { class: "title" }, title, badge("deleted")));
-    put(
+    if (stack.status === "deleted")
+      return render(head, el("div", { class: "title" }, title, badge("deleted")));
+    render(
       head,
       el(
         "div",
@@ -124,29 +125,29 @@ export function stackPage(first, signal) {
       stack.description.trim()
         ? el("p", { class: "description", title: stack.description }, stack.description)
         : null,
-      el("div", { class: "progress" }, bar(stack.counts), el("span", {}, inWords(stack.counts))),
+      el("div", { class: "progress" }, bar(stack.counts), el("span", {}, describeCounts(stack.counts))),
       el("p", { class: "hint" }, ...lastChange(stack, newest)),
     );
   }
 
   /**
-   * Only what is worth an interruption.
+   * Announces changes in the status or failure count to screen readers. Other updates are not announced.
    * @param {Stack} now
    */
   function announce({ status, counts }) {
     const failed = status === "deleted" ? 0 : counts.failed;
-    const text = `${ref.name} is ${plain(status)}${failed > 0 ? `, ${count(failed, "resource")} failed` : ""}`;
+    const text = `${ref.name} is ${displayLabel(status)}${failed > 0 ? `, ${count(failed, "resource")} failed` : ""}`;
     if (text === announced) return;
-    if (announced) said.textContent = text;
+    if (announced) liveRegion.textContent = text;
     announced = text;
     document.title = `${titleOf()} · Anneal`;
   }
 
-  /** So that a tab in the background tells how it goes. */
+  /** Returns the page title with a status marker, so that progress is visible in a background tab. */
   const titleOf = () =>
     `${stack?.status === "converging" ? "… " : stack?.status === "failed" ? "✕ " : ""}${ref.name}`;
 
-  async function learnRevision() {
+  async function loadLatestRevision() {
     let page_token = "";
     do {
       const page = await call("Stacks/History", { stack: ref, page_token }, signal);
@@ -157,14 +158,14 @@ export function stackPage(first, signal) {
   }
 
   async function check() {
-    notice("All that the stack has made is looked at.");
+    notice("Checking all resources for drift…");
     try {
       checked = /** @type {Checked} */ (
-        await change("Stacks/Check", (request_id) => ({ ...ref, request_id }))
+        await mutate("Stacks/Check", (request_id) => ({ ...ref, request_id }))
       );
       const { read, drifts, failures } = checked;
-      const differ = drifts
-        .map((it) => `${it.resource} ${it.vanished ? "is gone" : "differs"}`)
+      const driftSummary = drifts
+        .map((it) => `${it.resource} ${it.vanished ? "is missing" : "has drifted"}`)
         .slice(0, 5)
         .join(", ");
       const failed =
@@ -172,20 +173,22 @@ export function stackPage(first, signal) {
           ? ` ${count(failures.length, "resource")} could not be read: ${failures[0].resource}: ${failures[0].message}`
           : "";
       notice(
-        `${count(read, "object")} looked at: ${differ || "all are as declared"}.${failed}`,
+        `Checked ${count(read, "object")}: ${driftSummary || "no drift detected"}.${failed}`,
         drifts.length + failures.length > 0,
       );
-      if (stack) view?.is.changed?.(stack);
+      if (stack) view?.content.changed?.(stack);
     } catch (error) {
-      notice(wordsOf(error), true);
+      notice(errorMessage(error), true);
     }
   }
 
-  /** Somebody else may have done it while one looked. */
-  async function tellGone() {
-    view?.closes.abort();
+  /**
+   * Shows that the stack was deleted, and by whom. Another user may have deleted it while the page was open.
+   */
+  async function showDeleted() {
+    view?.controller.abort();
     tabs.hidden = true;
-    put(body, instead("This stack was deleted, and all that it had made."));
+    render(body, emptyState("This stack was deleted, along with its resources."));
     const { entries } = await call(
       "Cluster/Audit",
       { namespace: ref.namespace, stack: ref.name, page_size: 10 },
@@ -195,44 +198,44 @@ export function stackPage(first, signal) {
       (it) => it.action === "delete",
     );
     if (!last) return;
-    const how = [time(last.time_ms), last.by && " by ", name(last.by)];
-    put(body, instead("This stack was deleted ", ...how, ", and all that it had made."));
+    const attribution = [time(last.time_ms), last.by && " by ", name(last.by)];
+    render(body, emptyState("This stack was deleted ", ...attribution, ", along with its resources."));
   }
 
   /** @param {unknown} error */
-  function lost(error) {
-    isLost = true;
-    const isGone = error instanceof CallError && error.code === Code.NOT_FOUND;
-    if (isGone && stack) {
+  function handleWatchError(error) {
+    hasWatchFailed = true;
+    const isNotFound = error instanceof CallError && error.code === Code.NOT_FOUND;
+    if (isNotFound && stack) {
       stack = { ...stack, status: "deleted" };
       draw();
-      return tellGone();
+      return showDeleted();
     }
-    view?.closes.abort();
+    view?.controller.abort();
     tabs.hidden = true;
-    body.replaceChildren(isGone ? instead("There is no stack of this name.") : refusal(error));
+    body.replaceChildren(isNotFound ? emptyState("Stack not found.") : errorView(error));
   }
 
   draw();
   open();
-  watch(ref, signal, (told) => {
-    const { event } = told;
+  watch(ref, signal, (update) => {
+    const { event } = update;
     if (event && checked && event.index > checked.index)
       checked.drifts = checked.drifts.filter((it) => it.resource !== event.resource);
-    if (event) view?.is.happened?.(event);
-    if (!told.stack) return;
-    stack = { ...told.stack, description: told.stack.description || (stack?.description ?? "") };
+    if (event) view?.content.onEvent?.(event);
+    if (!update.stack) return;
+    stack = { ...update.stack, description: update.stack.description || (stack?.description ?? "") };
     draw();
-    view?.is.changed?.(stack);
-    if (stack.revision !== asked && stack.status !== "deleted") {
-      asked = stack.revision;
-      insist(signal, learnRevision).catch(() => {});
+    view?.content.changed?.(stack);
+    if (stack.revision !== requestedRevision && stack.status !== "deleted") {
+      requestedRevision = stack.revision;
+      retry(signal, loadLatestRevision).catch(() => {});
     }
-  }).catch(lost);
-  // What is told while a change goes on has no description.
+  }).catch(handleWatchError);
+  // Watch updates omit the description during a change, so fetch it separately.
   call("Stacks/Show", ref, signal).then(
-    (/** @type {Stack} */ shown) => {
-      stack = { ...(stack ?? shown), description: shown.description };
+    (/** @type {Stack} */ details) => {
+      stack = { ...(stack ?? details), description: details.description };
       draw();
     },
     () => {},
@@ -241,15 +244,15 @@ export function stackPage(first, signal) {
   return {
     title: ref.name,
     element,
-    /** @param {Place} next */
+    /** @param {Route} next */
     move(next) {
       if (next.page !== "stack" || next.namespace !== ref.namespace || next.name !== ref.name) return null;
-      // Made anew, the page finds out whether there is such a stack again.
-      if (isLost) return null;
-      const isSame = next.view === place.view && view?.is.move !== undefined;
-      place = next;
+      // Force a new page, which checks whether the stack has been recreated.
+      if (hasWatchFailed) return null;
+      const isSame = next.view === route.view && view?.content.move !== undefined;
+      route = next;
       draw();
-      if (isSame) view?.is.move?.(next);
+      if (isSame) view?.content.move?.(next);
       else {
         open();
         /** @type {HTMLElement | null} */ (tabs.querySelector("[aria-current]"))?.focus({
@@ -262,12 +265,12 @@ export function stackPage(first, signal) {
 }
 
 /**
- * In place of a stack that is not there.
- * @param {import("./dom.js").Child[]} words
+ * Renders a placeholder for a missing or deleted stack.
+ * @param {import("./dom.js").Child[]} content
  */
-function instead(...words) {
+function emptyState(...content) {
   const all = el("a", { class: "button", href: "/ui/stacks" }, "All stacks");
-  return el("div", { class: "empty" }, el("p", {}, ...words), all);
+  return el("div", { class: "empty" }, el("p", {}, ...content), all);
 }
 
 /**
@@ -277,13 +280,13 @@ function instead(...words) {
 function lastChange(stack, newest) {
   const revision = `Revision ${stack.revision}`;
   if (!newest || newest.revision !== stack.revision) return [revision];
-  const what =
+  const description =
     newest.change === "rollback"
-      ? `put back to ${newest.rollback_to ? `revision ${newest.rollback_to}` : "nothing"},`
-      : done(newest.change);
+      ? `rolled back to ${newest.rollback_to ? `revision ${newest.rollback_to}` : "an empty stack"},`
+      : pastTense(newest.change);
   return [
     revision,
-    ` · ${what} `,
+    ` · ${description} `,
     time(newest.time_ms),
     ...(newest.by ? [" by ", name(newest.by, "by")] : []),
   ];

@@ -1,39 +1,43 @@
-// All stacks: what needs somebody first, what moves, and what changed last by whom.
+// The stack list, with each stack's status, progress and latest change. By default, stacks that need
+// attention come first.
 
 import { call } from "./api.js";
 import { authors } from "./authors.js";
-import { el, put } from "./dom.js";
-import { repeat } from "./live.js";
-import { refusal } from "./notice.js";
+import { el, render } from "./dom.js";
+import { poll } from "./live.js";
+import { errorView } from "./notice.js";
 import { badge, bar } from "./phases.js";
-import { remember, toStack } from "./route.js";
+import { setQuery, toStack } from "./route.js";
 import { rows } from "./rows.js";
-import { may, ownNamespaces } from "./session.js";
-import { count, done, name, number, time } from "./words.js";
+import { hasRole, ownNamespaces } from "./session.js";
+import { count, pastTense, name, number, time } from "./words.js";
 
 /** @typedef {import("./types.js").Stack} Stack */
 /** @typedef {import("./types.js").AuditEntry} AuditEntry */
 
-const PAGE = 1000;
-/** So that there is something to see at once. */
-const FIRST_PAGE = 100;
-const PAUSE_MS = 2000;
-/** Of more stacks than one page has, all are asked for this often, and in between the newest and those that are seen. */
-const WHOLE_PAUSE_MS = 30_000;
+const PAGE_SIZE = 1000;
+/** The first page is small, so that rows appear quickly. */
+const FIRST_PAGE_SIZE = 100;
+const POLL_INTERVAL_MS = 2000;
+/**
+ * Interval between full reloads if the stacks exceed one page. In between, only the newest and the visible
+ * stacks are refreshed.
+ */
+const FULL_RELOAD_MS = 30_000;
 
-/** In the order in which they need somebody. */
+/** Stack statuses, most urgent first. */
 const STATUSES = ["failed", "deleting", "converging", "paused", "converged"];
-const NEEDS = "needs";
-const ORDERS = { status: "What needs somebody first", changed: "Changed last", name: "Name" };
+const NEEDS_ATTENTION = "needs";
+const ORDERS = { status: "Needs attention first", changed: "Recently changed", name: "Name" };
 
 /** @param {AbortSignal} signal */
 export function stacksPage(signal) {
-  const words = new URLSearchParams(location.search);
-  const asked = {
-    q: words.get("q") ?? "",
-    status: words.get("status") ?? "",
-    namespace: words.get("namespace") ?? "",
-    order: words.get("order") ?? "",
+  const query = new URLSearchParams(location.search);
+  const filters = {
+    q: query.get("q") ?? "",
+    status: query.get("status") ?? "",
+    namespace: query.get("namespace") ?? "",
+    order: query.get("order") ?? "",
   };
   /** @type {Map<number, Stack>} */
   const stacks = new Map();
@@ -41,8 +45,8 @@ export function stacksPage(signal) {
   let changedMs = 0;
   /** @type {number[]} */
   let order = [];
-  let isWhole = false;
-  let wholeAt = 0;
+  let isFullyLoaded = false;
+  let fullyLoadedAt = 0;
 
   const narrow = matchMedia("(max-width: 700px)");
   const list = rows(
@@ -56,24 +60,27 @@ export function stacksPage(signal) {
     placeholder: "Search",
     autocomplete: "off",
     spellcheck: "false",
-    input: () => ask({ q: search.value }),
+    input: () => setFilters({ q: search.value }),
   });
-  search.value = asked.q;
+  search.value = filters.q;
   /** @type {HTMLSelectElement} */
   const namespaces = el("select", {
     "aria-label": "Namespace",
-    change: () => ask({ namespace: namespaces.value }),
+    change: () => setFilters({ namespace: namespaces.value }),
   });
   /** @type {HTMLSelectElement} */
   const orders = el(
     "select",
-    { "aria-label": "Order", change: () => ask({ order: orders.value === "status" ? "" : orders.value }) },
+    {
+      "aria-label": "Sort by",
+      change: () => setFilters({ order: orders.value === "status" ? "" : orders.value }),
+    },
     ...Object.entries(ORDERS).map(([key, text]) => el("option", { value: key }, text)),
   );
-  orders.value = asked.order || "status";
+  orders.value = filters.order || "status";
   const statuses = el("div", { class: "choices", role: "group", "aria-label": "Status" });
   const state = el("div", { class: "state", role: "status" });
-  const canMake = may("operator") || (ownNamespaces() ?? []).some((it) => may("operator", it));
+  const canCreate = hasRole("operator") || (ownNamespaces() ?? []).some((it) => hasRole("operator", it));
 
   const element = el(
     "div",
@@ -82,7 +89,7 @@ export function stacksPage(signal) {
       "div",
       { class: "head" },
       el("h1", { tabindex: "-1" }, "Stacks"),
-      canMake ? el("a", { class: "button main", href: "/ui/new" }, "New stack") : null,
+      canCreate ? el("a", { class: "button main", href: "/ui/new" }, "New stack") : null,
     ),
     el("div", { class: "tools" }, search, namespaces, orders, statuses),
     state,
@@ -100,10 +107,10 @@ export function stacksPage(signal) {
     { signal },
   );
 
-  /** @param {Partial<typeof asked>} more */
-  function ask(more) {
-    Object.assign(asked, more);
-    remember(asked);
+  /** @param {Partial<typeof filters>} updates */
+  function setFilters(updates) {
+    Object.assign(filters, updates);
+    setQuery(filters);
     order = [];
     draw();
   }
@@ -141,14 +148,14 @@ export function stacksPage(signal) {
         stack.reason
           ? el(
               "span",
-              { class: needs(stack) ? "reason is-failed" : "reason", title: stack.reason },
+              { class: needsAttention(stack) ? "reason is-failed" : "reason", title: stack.reason },
               stack.reason,
             )
           : null,
         el(
           "span",
           { class: "change" },
-          done(change?.action || stack.action || "update"),
+          pastTense(change?.action || stack.action || "update"),
           " ",
           time(at),
           ...by(change),
@@ -159,136 +166,139 @@ export function stacksPage(signal) {
 
   function draw() {
     const all = [...stacks.values()];
-    const q = asked.q.trim().toLowerCase();
-    const fits = (/** @type {Stack} */ stack) =>
-      (!asked.namespace || stack.namespace === asked.namespace) &&
+    const q = filters.q.trim().toLowerCase();
+    const matchesFilters = (/** @type {Stack} */ stack) =>
+      (!filters.namespace || stack.namespace === filters.namespace) &&
       (!q ||
         [`${stack.namespace}/${stack.name}`, stack.reason, ...stack.tags].some((it) =>
           it.toLowerCase().includes(q),
         ));
-    const found = all.filter(fits);
-    const isOf = (/** @type {Stack} */ stack, /** @type {string} */ status) =>
-      !status || (status === NEEDS ? needs(stack) : stack.status === status);
-    const chosen = found.filter((stack) => isOf(stack, asked.status));
-    // Nobody's row moves away from under the pointer.
-    const isHeld = list.element.matches(":hover, :focus-within");
-    const known = new Map(isHeld ? order.map((id, place) => [id, String(place).padStart(9, "0")]) : []);
-    const key = ordering(asked.order);
-    const keys = new Map(chosen.map((stack) => [stack, known.get(stack.id) ?? `~${key(stack)}`]));
-    const of = (/** @type {Stack} */ stack) => keys.get(stack) ?? "";
-    chosen.sort((a, b) => (of(a) < of(b) ? -1 : 1));
+    const found = all.filter(matchesFilters);
+    const hasStatus = (/** @type {Stack} */ stack, /** @type {string} */ status) =>
+      !status || (status === NEEDS_ATTENTION ? needsAttention(stack) : stack.status === status);
+    const chosen = found.filter((stack) => hasStatus(stack, filters.status));
+    // Freeze the order while the list is hovered or focused, so that rows do not move under the pointer.
+    const isOrderFrozen = list.element.matches(":hover, :focus-within");
+    const frozenKeys = new Map(
+      isOrderFrozen ? order.map((id, index) => [id, String(index).padStart(9, "0")]) : [],
+    );
+    const key = ordering(filters.order);
+    const keys = new Map(chosen.map((stack) => [stack, frozenKeys.get(stack.id) ?? `~${key(stack)}`]));
+    const sortKey = (/** @type {Stack} */ stack) => keys.get(stack) ?? "";
+    chosen.sort((a, b) => (sortKey(a) < sortKey(b) ? -1 : 1));
     order = chosen.map((stack) => stack.id);
     list.set(chosen);
 
     const option = (/** @type {string} */ value, /** @type {string} */ text) => el("option", { value }, text);
     const names = [...new Set(all.map((stack) => stack.namespace))].sort();
-    if (asked.namespace && !names.includes(asked.namespace)) names.push(asked.namespace);
+    if (filters.namespace && !names.includes(filters.namespace)) names.push(filters.namespace);
     namespaces.hidden = names.length < 2;
-    put(namespaces, option("", "All namespaces"), ...names.map((it) => option(it, it)));
-    namespaces.value = asked.namespace;
+    render(namespaces, option("", "All namespaces"), ...names.map((it) => option(it, it)));
+    namespaces.value = filters.namespace;
     const choice = (/** @type {string} */ status) => {
-      const many = found.filter((stack) => isOf(stack, status)).length;
-      if (status && !many && asked.status !== status) return null;
-      const isChosen = asked.status === status;
-      const click = () => ask({ status: isChosen ? "" : status });
+      const matching = found.filter((stack) => hasStatus(stack, status)).length;
+      if (status && !matching && filters.status !== status) return null;
+      const isChosen = filters.status === status;
+      const click = () => setFilters({ status: isChosen ? "" : status });
       return el(
         "button",
         { "data-key": status || "all", type: "button", "aria-pressed": String(isChosen), click },
-        status === NEEDS ? badge("failed", "needs somebody") : status ? badge(status) : "All",
-        el("span", { class: "many" }, number(many)),
+        status === NEEDS_ATTENTION ? badge("failed", "needs attention") : status ? badge(status) : "All",
+        el("span", { class: "many" }, number(matching)),
       );
     };
-    put(statuses, ...["", NEEDS, ...STATUSES].map(choice));
-    put(state, said(all.length, chosen.length));
+    render(statuses, ...["", NEEDS_ATTENTION, ...STATUSES].map(choice));
+    render(state, listStatus(all.length, chosen.length));
   }
 
   /**
    * @param {number} all
    * @param {number} chosen
    */
-  function said(all, chosen) {
-    if (!isWhole) return el("p", { class: "hint" }, all ? `${count(all, "stack")} so far` : "Loading");
+  function listStatus(all, chosen) {
+    if (!isFullyLoaded)
+      return el("p", { class: "hint" }, all ? `${count(all, "stack")} loaded so far` : "Loading");
     if (chosen > 0) return el("p", { class: "unseen" }, count(chosen, "stack"));
     if (all > 0)
       return el(
         "p",
         { class: "empty" },
-        "No stack is like this. ",
+        "No matching stacks. ",
         el("button", { class: "link", click: reset }, "Show all"),
       );
     return el(
       "div",
       { class: "empty" },
-      el("h2", {}, "There are no stacks yet"),
-      el("p", {}, "Declare one here with ", el("strong", {}, "New stack"), ", or from a shell:"),
+      el("h2", {}, "No stacks yet"),
+      el("p", {}, "Create a stack with ", el("strong", {}, "New stack"), ", or from the command line:"),
       el("pre", {}, "anneal up stack.yaml"),
     );
   }
 
   function reset() {
     search.value = "";
-    ask({ q: "", status: "", namespace: "" });
+    setFilters({ q: "", status: "", namespace: "" });
   }
 
   async function all() {
-    const there = new Set();
+    const existingIds = new Set();
     let page_token = "";
     do {
       const page = await call(
         "Stacks/List",
-        { all_namespaces: true, page_token, page_size: stacks.size > 0 ? PAGE : FIRST_PAGE },
+        { all_namespaces: true, page_token, page_size: stacks.size > 0 ? PAGE_SIZE : FIRST_PAGE_SIZE },
         signal,
       );
       for (const stack of page.stacks) {
-        there.add(stack.id);
+        existingIds.add(stack.id);
         stacks.set(stack.id, stack);
       }
       page_token = page.next_page_token;
-      if (page_token && !isWhole) draw();
+      if (page_token && !isFullyLoaded) draw();
     } while (page_token);
-    for (const id of stacks.keys()) if (!there.has(id)) stacks.delete(id);
-    isWhole = true;
-    wholeAt = Date.now();
+    for (const id of stacks.keys()) if (!existingIds.has(id)) stacks.delete(id);
+    isFullyLoaded = true;
+    fullyLoadedAt = Date.now();
   }
 
   async function refresh() {
-    if (stacks.size <= PAGE || Date.now() - wholeAt > WHOLE_PAUSE_MS) await all();
+    if (stacks.size <= PAGE_SIZE || Date.now() - fullyLoadedAt > FULL_RELOAD_MS) await all();
     else {
-      const seen = list.seen();
-      const names = [...new Set(seen.map((stack) => stack.name))];
+      const visible = list.visible();
+      const names = [...new Set(visible.map((stack) => stack.name))];
       const page = await call("Stacks/List", { all_namespaces: true, names }, signal);
       const newest = await call(
         "Stacks/List",
-        { all_namespaces: true, newest_first: true, page_size: FIRST_PAGE },
+        { all_namespaces: true, newest_first: true, page_size: FIRST_PAGE_SIZE },
         signal,
       );
-      if (!page.next_page_token) for (const stack of seen) stacks.delete(stack.id);
+      if (!page.next_page_token) for (const stack of visible) stacks.delete(stack.id);
       for (const stack of [...page.stacks, ...newest.stacks]) stacks.set(stack.id, stack);
     }
     draw();
     const newest = [...stacks.values()].reduce((ms, stack) => Math.max(ms, stack.action_ms), 0);
     if (newest > changedMs && (await changes.refresh(stacks.size))) draw();
     changedMs = newest;
-    return PAUSE_MS;
+    return POLL_INTERVAL_MS;
   }
 
   draw();
-  repeat(signal, refresh).catch((error) => put(state, refusal(error)));
+  poll(signal, refresh).catch((error) => render(state, errorView(error)));
   return { title: "Stacks", element };
 }
 
 /**
- * Whether something in it does not go on by itself, though the rest may.
+ * Returns whether any part of the stack needs an operator, even if the rest is still progressing.
  * @param {Stack} stack
  */
-const needs = ({ status, stuck, counts, drifted }) =>
+const needsAttention = ({ status, stuck, counts, drifted }) =>
   status === "failed" || stuck || counts.failed + counts.on_hold + drifted > 0;
 
 /** @param {AuditEntry | undefined} change */
 const by = (change) => (change?.by ? [" by ", name(change.by, "by")] : []);
 
 /**
- * Texts by which stacks are put in order: they are made once, and compared often.
+ * Returns a function that computes a stack's sort key. Keys are computed once and compared many times.
  * @param {string} order
  * @returns {(stack: Stack) => string}
  */
@@ -298,5 +308,5 @@ function ordering(order) {
   if (order === "name") return byName;
   if (order === "changed")
     return (it) => `${String(Number.MAX_SAFE_INTEGER - changed(it)).padStart(16, "0")}${byName(it)}`;
-  return (it) => `${needs(it) ? 0 : 1}${STATUSES.indexOf(it.status) + 1}${byName(it)}`;
+  return (it) => `${needsAttention(it) ? 0 : 1}${STATUSES.indexOf(it.status) + 1}${byName(it)}`;
 }

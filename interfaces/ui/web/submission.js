@@ -1,11 +1,11 @@
-// A submission as it goes over the wire: a header, each text in parts, and the end.
+// Encodes a submission as a message stream: a header, the chunks of each document, and an end marker.
 
 import { stream } from "./api.js";
 
-/** The most that one message may carry. */
-const PART = 1024 * 1024;
-/** As many arguments as a function takes anywhere. */
-const AT_ONCE = 0x8000;
+/** Maximum payload of a message, in bytes. */
+const CHUNK_BYTES = 1024 * 1024;
+/** Number of arguments per `String.fromCharCode` call, within the limit of every browser. */
+const MAX_ARGUMENTS = 0x8000;
 
 /** @typedef {{kind: "KIND_TEMPLATE" | "KIND_ENVIRONMENT" | "KIND_FILE", name: string, data: Uint8Array}} Text */
 
@@ -15,11 +15,17 @@ const AT_ONCE = 0x8000;
  */
 export function submission(header, texts) {
   const parts = texts.flatMap(({ kind, name, data }) => {
-    const count = Math.max(1, Math.ceil(data.length / PART));
+    const count = Math.max(1, Math.ceil(data.length / CHUNK_BYTES));
     return Array.from({ length: count }, (_, at) => {
-      const offset = at * PART;
+      const offset = at * CHUNK_BYTES;
       return {
-        text: { kind, name, data: base64(data.subarray(offset, offset + PART)), offset, size: data.length },
+        text: {
+          kind,
+          name,
+          data: base64(data.subarray(offset, offset + CHUNK_BYTES)),
+          offset,
+          size: data.length,
+        },
       };
     });
   });
@@ -30,18 +36,18 @@ export function submission(header, texts) {
 /** @param {Uint8Array} bytes */
 function base64(bytes) {
   let text = "";
-  for (let at = 0; at < bytes.length; at += AT_ONCE)
-    text += String.fromCharCode(...bytes.subarray(at, at + AT_ONCE));
+  for (let at = 0; at < bytes.length; at += MAX_ARGUMENTS)
+    text += String.fromCharCode(...bytes.subarray(at, at + MAX_ARGUMENTS));
   return btoa(text);
 }
 
 /**
- * A text that a member sends in parts.
+ * Downloads a document that the member streams in chunks.
  * @param {string} method
  * @param {object} request
  * @param {AbortSignal} signal
  */
-export async function wholeText(method, request, signal) {
+export async function downloadText(method, request, signal) {
   const decoder = new TextDecoder();
   let text = "";
   for await (const { data } of stream(method, [request], signal)) {

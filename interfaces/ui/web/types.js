@@ -1,4 +1,5 @@
-// The messages that pages read, as `proto/proto/api.proto` has them. Only the type checker reads this file.
+// Types of the API messages that the UI reads, mirroring `proto/proto/api.proto`. Used only by the type
+// checker.
 
 /** @typedef {"waiting"|"ready"|"in_flight"|"settled"|"failed"|"on_hold"|"unwanted"} Phase */
 /** @typedef {Record<Phase, number> & {total: number}} Counts */

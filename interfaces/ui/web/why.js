@@ -1,32 +1,33 @@
-// Why something is not further than it is, with a way to whatever holds it up.
+// Explains why a stack or resource has not converged, with links to its blockers.
 
 import { call, CallError, Code } from "./api.js";
 import { el } from "./dom.js";
-import { MEANING, PHASES, sign, worst } from "./phases.js";
+import { PHASE_DESCRIPTIONS, PHASES, icon, mostUrgentPhase } from "./phases.js";
 import { toResource, toStack } from "./route.js";
-import { count, name, number, plain } from "./words.js";
+import { count, name, number, displayLabel } from "./words.js";
 
 /** @typedef {import("./types.js").Stack} Stack */
 /** @typedef {import("./types.js").Overview} Overview */
 /** @typedef {import("./types.js").Explanation} Explanation */
 /** @typedef {import("./types.js").Phase} Phase */
 /** @typedef {{namespace: string, name: string}} Ref */
-/** @typedef {{name: string, phase: Phase, why: string, others: string[]}} Step */
+/** @typedef {{name: string, phase: Phase, reason: string, others: string[]}} Step */
 
-/** Steps to what is behind it all. */
-const DEPTH = 12;
-/** So many of them are told one by one. */
-const UNABRIDGED = 4;
-/** Of one phase that are named at once. */
-const NAMED = 8;
-/** The member names no more of what a resource waits for. */
-const BLOCKERS = 10;
+/** Maximum length of a chain of blockers. */
+const MAX_CHAIN_LENGTH = 12;
+/** Number of steps to list before skipping ahead to the root cause. */
+const MAX_FULL_STEPS = 4;
+/** Maximum number of resources to name per phase. */
+const MAX_LISTED = 8;
+/** Maximum number of blockers that the member returns for a resource. */
+const MAX_BLOCKERS = 10;
 
-/** Resources that are asked about one by one. */
-const ASKED = 3;
+/** Maximum number of resources to request individual explanations for. */
+const MAX_EXTRA_REQUESTS = 3;
 
 /**
- * The member explains a stack by its first thousand resources and failures. What needs somebody among the others is asked about by name.
+ * Fetches a stack's explanation. The member examines only the first thousand resources and failures, so other
+ * failed or on-hold resources are requested by name.
  * @param {Ref} stack
  * @param {Overview | null} overview
  * @param {AbortSignal} signal
@@ -35,7 +36,7 @@ export async function explain(stack, overview, signal) {
   /** @type {Explanation} */
   const all = await call("Stacks/Explain", { stack }, signal);
   const urgent = (overview?.notable ?? []).filter((it) => it.phase === "failed" || it.phase === "on_hold");
-  for (const { name: resource } of urgent.slice(0, ASKED).reverse()) {
+  for (const { name: resource } of urgent.slice(0, MAX_EXTRA_REQUESTS).reverse()) {
     if (all.blockers.includes(resource)) continue;
     const own = await explainResource(stack, resource, signal);
     if (!own) continue;
@@ -51,7 +52,7 @@ export async function explain(stack, overview, signal) {
  * @param {Ref} stack
  * @param {string} resource
  * @param {AbortSignal} signal
- * @returns {Promise<Explanation | null>} nothing, if it has gone since it was named
+ * @returns {Promise<Explanation | null>} `null` if the resource no longer exists
  */
 const explainResource = (stack, resource, signal) =>
   call("Stacks/Explain", { stack, resource }, signal).catch((error) => {
@@ -62,83 +63,83 @@ const explainResource = (stack, resource, signal) =>
 /**
  * @param {Ref} stack
  * @param {import("./types.js").Resource[]} found
- * @param {number} many have drifted
+ * @param {number} total total number of drifted resources
  */
-export function whyDrifted(stack, found, many) {
-  const named = found.map((it) => reasonOf(stack, [it.name], "drifted", it.reason));
+export function renderDrifted(stack, found, total) {
+  const named = found.map((it) => reasonItem(stack, [it.name], "drifted", it.reason));
   const all = `${toStack(stack, "resources")}?phase=drifted`;
   return [
     named.length > 0 && el("ul", { class: "reasons" }, ...named),
-    many > named.length &&
-      el("p", { class: "others" }, el("a", { href: all }, `All ${number(many)} that have drifted`)),
+    total > named.length &&
+      el("p", { class: "others" }, el("a", { href: all }, `Show all ${number(total)} drifted resources`)),
   ];
 }
 
 /**
- * What holds a stack up: first in words, then by name.
+ * Renders a stack's blockers: stack-level reasons first, then individual resources.
  * @param {Stack} stack
- * @param {Explanation} explained
+ * @param {Explanation} explanation
  * @param {Overview | null} overview
  */
-export function whyStack(stack, explained, overview) {
+export function renderStackBlockers(stack, explanation, overview) {
   const phases = new Map((overview?.notable ?? []).map((it) => [it.name, it.phase]));
-  // Reasons about resources come last, one for each that is named.
-  const first = explained.reasons.length - explained.blockers.length;
-  const told = explained.blockers
+  // Resource-level reasons come last, in the same order as `blockers`.
+  const first = explanation.reasons.length - explanation.blockers.length;
+  const blockers = explanation.blockers
     .map((resource, at) => ({
       resource,
       phase: phases.get(resource) ?? (stack.status === "deleting" ? "unwanted" : "waiting"),
-      why: withoutName(explained.reason_details[first + at]),
+      reason: reasonText(explanation.reason_details[first + at]),
     }))
-    .filter((it) => !overview || !follows(overview, it.resource));
-  // What only names or counts those that follow says nothing more.
-  const isTold = new Set(told.map((it) => it.resource));
-  const isNamed = (/** @type {import("./types.js").CodedMessage} */ part) => {
+    .filter((it) => !overview || !isOnlyWaiting(overview, it.resource));
+  // Omit stack-level reasons that only name or count the resources listed below.
+  const listed = new Set(blockers.map((it) => it.resource));
+  const isRedundant = (/** @type {import("./types.js").CodedMessage} */ part) => {
     const { names, more } = part.arguments;
     if (part.code !== "resources_failed" && part.code !== "resources_on_hold")
       return part.code === "resources_drifted";
     if (!names) return part.code === "resources_failed";
-    return more === "0" && names.split(", ").every((it) => isTold.has(it));
+    return more === "0" && names.split(", ").every((it) => listed.has(it));
   };
-  // The members of a group mostly fail alike, and would push everything else out of sight.
-  /** @type {Map<string, typeof told>} */
-  const alike = new Map();
-  for (const it of told) {
-    const key = `${it.phase} ${it.why} ${heldUp(overview, it.resource) > 0 ? it.resource : ""}`;
-    alike.set(key, [...(alike.get(key) ?? []), it]);
+  // Merge identical reasons. Members of a group usually fail in the same way and would crowd out the rest.
+  /** @type {Map<string, typeof blockers>} */
+  const groups = new Map();
+  for (const it of blockers) {
+    const key = `${it.phase} ${it.reason} ${countBlocked(overview, it.resource) > 0 ? it.resource : ""}`;
+    groups.set(key, [...(groups.get(key) ?? []), it]);
   }
-  const whole = explained.reasons
+  const stackReasons = explanation.reasons
     .slice(0, first)
-    .filter((_, at) => !explained.reason_details[at].messages.every(isNamed));
+    .filter((_, at) => !explanation.reason_details[at].messages.every(isRedundant));
   const others = PHASES.filter((phase) => phase !== "settled" && stack.counts[phase] > 0).map((phase) => {
-    const named = (overview?.notable ?? []).filter((it) => it.phase === phase && !isTold.has(it.name));
-    const left = stack.counts[phase] - told.filter((it) => it.phase === phase).length;
-    return { phase, named, left };
+    const named = (overview?.notable ?? []).filter((it) => it.phase === phase && !listed.has(it.name));
+    const remaining = stack.counts[phase] - blockers.filter((it) => it.phase === phase).length;
+    return { phase, named, left: remaining };
   });
   return [
-    ...whole.map((reason) => el("p", { class: "whole" }, reason)),
+    ...stackReasons.map((reason) => el("p", { class: "whole" }, reason)),
     el(
       "ul",
       { class: "reasons" },
-      ...[...alike.values()].map((all) => {
-        const [{ resource, phase, why }] = all;
+      ...[...groups.values()].map((all) => {
+        const [{ resource, phase, reason }] = all;
         const names = all.map((it) => it.resource);
-        return reasonOf(stack, names, phase, why, heldUp(overview, resource));
+        return reasonItem(stack, names, phase, reason, countBlocked(overview, resource));
       }),
     ),
     ...others
       .filter((it) => it.left > 0)
-      .map(({ phase, named, left }) =>
+      .map(({ phase, named, left: remaining }) =>
         el(
           "p",
           { class: "others", "data-key": phase },
-          sign(phase),
-          `${number(left)}${left < stack.counts[phase] ? " more" : ""} ${plain(phase)} (${MEANING[phase]}): `,
+          icon(phase),
+          `${number(remaining)}${remaining < stack.counts[phase] ? " more" : ""} ${displayLabel(phase)} (${PHASE_DESCRIPTIONS[phase]}): `,
           ...links(
             stack,
-            named.slice(0, NAMED).map((it) => it.name),
+            named.slice(0, MAX_LISTED).map((it) => it.name),
           ),
-          ...(left > Math.min(NAMED, named.length)
+          ...(remaining > Math.min(MAX_LISTED, named.length)
             ? [" … ", el("a", { href: `${toStack(stack, "resources")}?phase=${phase}` }, "show all")]
             : []),
         ),
@@ -150,23 +151,23 @@ export function whyStack(stack, explained, overview) {
  * @param {Ref} stack
  * @param {string[]} resources that have this reason
  * @param {Phase | "drifted"} phase
- * @param {string} why
- * @param {number} [holds] how many others wait for it
+ * @param {string} reason
+ * @param {number} [blockedCount] number of resources that are blocked as a result
  */
-function reasonOf(stack, resources, phase, why, holds = 0) {
+function reasonItem(stack, resources, phase, reason, blockedCount = 0) {
   return el(
     "li",
     { "data-key": resources[0], class: `is-${phase}` },
-    sign(phase),
+    icon(phase),
     el(
       "div",
       {},
       ...links(stack, resources),
       " ",
-      el("span", { class: "unseen" }, plain(phase)),
-      el("p", {}, why),
-      holds > 0
-        ? el("p", { class: "hint" }, `${count(holds, "other")} wait${holds === 1 ? "s" : ""} for it.`)
+      el("span", { class: "unseen" }, displayLabel(phase)),
+      el("p", {}, reason),
+      blockedCount > 0
+        ? el("p", { class: "hint" }, `Blocks ${count(blockedCount, "other resource")}.`)
         : null,
     ),
   );
@@ -180,21 +181,21 @@ const links = (stack, resources) =>
   resources.flatMap((it, at) => [at > 0 && ", ", el("a", { href: toResource(stack, it) }, name(it))]);
 
 /**
- * Whether a resource merely waits for others that the graph shows.
+ * Returns whether a resource is only waiting for other resources in the graph.
  * @param {Overview} overview
  * @param {string} resource
  */
-function follows({ nodes, edges, notable }, resource) {
+function isOnlyWaiting({ nodes, edges, notable }, resource) {
   const at = notable.find((it) => it.name === resource && it.phase === "waiting")?.node;
-  return edges.some(({ from, to }) => from === at && worst(nodes[to].counts) !== "settled");
+  return edges.some(({ from, to }) => from === at && mostUrgentPhase(nodes[to].counts) !== "settled");
 }
 
 /**
- * What waits for a resource, or for what waits for it.
+ * Counts the resources that are waiting for `resource`, directly or transitively.
  * @param {Overview | null} overview
  * @param {string} resource
  */
-function heldUp(overview, resource) {
+function countBlocked(overview, resource) {
   const { nodes, edges } = overview ?? { nodes: [], edges: [] };
   const start = nodes.findIndex((node) => !node.folded && node.name === resource);
   const found = new Set([start]);
@@ -206,36 +207,43 @@ function heldUp(overview, resource) {
 }
 
 /** @param {import("./types.js").Reason | undefined} reason */
-const withoutName = (reason) => (reason?.messages ?? []).map((it) => it.text).join(": ");
+const reasonText = (reason) => (reason?.messages ?? []).map((it) => it.text).join(": ");
 
 /**
- * From a resource to what it waits for, and on to what that waits for, as far as it goes.
+ * Follows the chain of blockers from a resource to the root cause.
  * @param {Ref} stack
  * @param {string} resource
  * @param {AbortSignal} signal
  * @returns {Promise<Step[]>}
  */
-export async function chain(stack, resource, signal) {
+export async function blockerChain(stack, resource, signal) {
   /** @type {Step[]} */
   const steps = [];
   let next = resource;
-  while (next && steps.length < DEPTH && !steps.some((step) => step.name === next)) {
-    const told = await explainResource(stack, next, signal);
-    if (!told) break;
-    const [blocker = "", ...others] = told.blockers;
-    const atLeast = told.blockers.length >= BLOCKERS ? "at least " : "";
+  while (next && steps.length < MAX_CHAIN_LENGTH && !steps.some((step) => step.name === next)) {
+    const explanation = await explainResource(stack, next, signal);
+    if (!explanation) break;
+    const [blocker = "", ...others] = explanation.blockers;
+    const atLeast = explanation.blockers.length >= MAX_BLOCKERS ? "at least " : "";
     const rest = others.length > 0 ? ` and ${atLeast}${count(others.length, "other")}` : "";
-    const why =
-      blocker && told.status === "waiting" ? `waits for ${blocker}${rest}` : (told.reasons[0] ?? "");
-    // Of a long way the middle is left out, not the cause: the member has followed it further.
-    const last = told.reason_details
+    const reason =
+      blocker && explanation.status === "waiting"
+        ? `waiting for ${blocker}${rest}`
+        : (explanation.reasons[0] ?? "");
+    // Skip the middle of a long chain, and continue at the last blocker that the member found.
+    const last = explanation.reason_details
       .slice(1)
       .filter((it) => !it.replaced_instance)
       .at(-1);
-    const far = (blocker && steps.length >= UNABRIDGED && last?.resource) || blocker;
-    const through = far === blocker ? "" : `, and through others for ${far}`;
-    steps.push({ name: next, phase: /** @type {Phase} */ (told.status), why: why + through, others });
-    next = far;
+    const nextBlocker = (blocker && steps.length >= MAX_FULL_STEPS && last?.resource) || blocker;
+    const through = nextBlocker === blocker ? "" : `, and indirectly for ${nextBlocker}`;
+    steps.push({
+      name: next,
+      phase: /** @type {Phase} */ (explanation.status),
+      reason: reason + through,
+      others,
+    });
+    next = nextBlocker;
   }
   return steps;
 }
@@ -244,29 +252,21 @@ export async function chain(stack, resource, signal) {
  * @param {Ref} stack
  * @param {Step[]} steps
  */
-export function whyResource(stack, steps) {
+export function renderResourceBlockers(stack, steps) {
   const [own, ...below] = steps;
   if (!own || own.phase === "settled") return [];
   const others =
     own.others.length > 0
-      ? el("p", { class: "others" }, "It also waits for ", ...links(stack, own.others))
+      ? el("p", { class: "others" }, "Also waiting for ", ...links(stack, own.others))
       : null;
   return [
-    el(
-      "h3",
-      {},
-      below.length > 0
-        ? "Why it waits"
-        : own.phase === "in_flight"
-          ? "What happens"
-          : "Why it is not further",
-    ),
-    el("p", { class: `why is-${own.phase}` }, own.why),
+    el("h3", {}, below.length > 0 ? "Blocked by" : own.phase === "in_flight" ? "In progress" : "Status"),
+    el("p", { class: `why is-${own.phase}` }, own.reason),
     below.length > 0
       ? el(
           "ol",
-          { class: "chain", "aria-label": "What it waits for, down to the cause" },
-          ...below.map((step) => reasonOf(stack, [step.name], step.phase, step.why)),
+          { class: "chain", "aria-label": "Chain of blockers, ending at the root cause" },
+          ...below.map((step) => reasonItem(stack, [step.name], step.phase, step.reason)),
         )
       : null,
     others,

@@ -1,7 +1,7 @@
-// Numbers, times and names as people read them.
+// Formats numbers, times, names and values for display.
 
 import { now } from "./api.js";
-import { el, shown } from "./dom.js";
+import { el, escapeInvisible } from "./dom.js";
 
 const NUMBERS = new Intl.NumberFormat("en");
 const TIMES = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
@@ -9,7 +9,14 @@ const TIMES = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle:
 const CLOCK = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 const DAY = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short" });
 
-/** Each unit with how many of it make the next one. */
+/** API values that are displayed under a different name. */
+const LABELS = new Map([
+  ["take_back", "reuse"],
+  ["taken_back", "reused"],
+  ["looked", "refreshed"],
+]);
+
+/** Time units, each with the factor to the next larger unit. */
 const UNITS = /** @type {const} */ ([
   ["s", 60],
   ["min", 60],
@@ -21,12 +28,13 @@ const UNITS = /** @type {const} */ ([
 export const number = (value) => NUMBERS.format(value);
 
 /**
- * `1 stack`, `1,200 stacks`.
+ * Formats a count with its noun: `1 stack`, `1,200 stacks`.
  * @param {number} value
- * @param {string} one
- * @param {string} [many]
+ * @param {string} singular
+ * @param {string} [plural]
  */
-export const count = (value, one, many = `${one}s`) => `${number(value)} ${value === 1 ? one : many}`;
+export const count = (value, singular, plural = `${singular}s`) =>
+  `${number(value)} ${value === 1 ? singular : plural}`;
 
 /** @param {number} ms */
 export function duration(ms) {
@@ -42,7 +50,7 @@ export function duration(ms) {
 const ago = (ms) => (now() - ms < 1500 ? "just now" : `${duration(now() - ms)} ago`);
 
 /**
- * How long ago something was, with the time itself. It is kept right while it is shown.
+ * Renders a relative time that updates periodically, with the absolute time as a tooltip.
  * @param {number} ms
  */
 export function time(ms) {
@@ -52,7 +60,7 @@ export function time(ms) {
 }
 
 /**
- * When something was, for lists in which the order says how long ago.
+ * Renders an absolute time, for chronological lists.
  * @param {number} ms
  */
 export function clock(ms) {
@@ -74,29 +82,29 @@ setInterval(() => {
 }, 5000);
 
 /**
- * A name that somebody gave: whichever way it is written, what stands around it keeps its place.
+ * Renders a user-supplied name in a `<bdi>`, so that its text direction does not affect the surrounding text.
  * @param {string} text
  * @param {string} [kind]
  */
 export const name = (text, kind = "name") =>
-  // What is written out is read from the left.
-  el("bdi", { class: kind, dir: shown(text) === text ? null : "ltr" }, text);
+  // Escape sequences must be displayed left to right.
+  el("bdi", { class: kind, dir: escapeInvisible(text) === text ? null : "ltr" }, text);
 
 /**
- * A word of the protocol, such as `in_flight`.
- * @param {string} word
+ * Returns the display label for an API value, such as `in_flight`.
+ * @param {string} apiValue
  */
-export const plain = (word) => word.replaceAll("_", " ");
+export const displayLabel = (apiValue) => LABELS.get(apiValue) ?? apiValue.replaceAll("_", " ");
 
 /**
- * What somebody asked for, as what was done.
+ * Past-tense labels for actions.
  * @type {Record<string, string>}
  */
-const DONE = {
+const PAST_TENSE = {
   create: "created",
-  update: "changed",
+  update: "updated",
   replace: "replaced",
-  take_back: "taken back",
+  take_back: "reused",
   delete: "deleted",
   rollback: "rolled back",
   pause: "paused",
@@ -106,10 +114,10 @@ const DONE = {
 };
 
 /** @param {string} action */
-export const done = (action) => DONE[action] ?? plain(action);
+export const pastTense = (action) => PAST_TENSE[action] ?? displayLabel(action);
 
 /**
- * A value that not everybody beside somebody should read.
+ * Renders a value, collapsed by default if it is sensitive.
  * @param {string} json
  * @param {boolean} isSecret
  */
@@ -119,24 +127,26 @@ export const secret = (json, isSecret) =>
     : el("code", {}, value(json));
 
 /**
- * An output; one that is an address can be followed.
+ * Renders an output value. HTTP and HTTPS URLs become links.
  * @param {string} json
  * @param {boolean} isSecret
  */
 export function output(json, isSecret) {
   const text = value(json);
-  if (isSecret || !/^https?:\/\/[^\s]+$/.test(text) || shown(text) !== text) return secret(json, isSecret);
+  if (isSecret || !/^https?:\/\/[^\s]+$/.test(text) || escapeInvisible(text) !== text)
+    return secret(json, isSecret);
   return el("a", { href: text, target: "_blank", rel: "noopener noreferrer" }, el("code", {}, text));
 }
 
 /**
- * JSON text as values, for `JSON.stringify` to write again. Whole numbers beyond 2^53 keep their digits where the browser can do that.
+ * Parses JSON so that `JSON.stringify` can reproduce it. Integers above 2^53 keep their precision if the
+ * browser supports `JSON.rawJSON`.
  * @param {string} json
  * @returns {any}
  */
 export function parse(json) {
   const { rawJSON } = /** @type {{rawJSON?: (text: string) => object}} */ (JSON);
-  // Looking at each value makes a large template several times slower to read.
+  // Avoid the reviver if possible, because it makes parsing a large template several times slower.
   if (!rawJSON || !/\d{16}/.test(json)) return JSON.parse(json);
   return JSON.parse(json, (_, it, /** @type {any} */ read = {}) =>
     Number.isInteger(it) && !Number.isSafeInteger(it) ? rawJSON(read.source) : it,
@@ -144,7 +154,7 @@ export function parse(json) {
 }
 
 /**
- * JSON text as it is read best: a text as itself, anything else on several lines if it is long.
+ * Formats JSON for display: strings without quotes, and other values indented if they are long.
  * @param {string} json
  */
 export function value(json) {

@@ -50,19 +50,23 @@ async fn an_address_signs_in_once_and_a_token_gives_its_role_until_it_is_revoked
     browser.press("Sign out").await;
     browser.sees("Access token").await;
     browser.go(invitation).await;
-    browser.sees("this code was used already").await;
+    browser
+        .sees("the sign-in code has expired or was already used")
+        .await;
 
     let looks = token("looks", "viewer");
     browser.fill("Access token", &looks).await;
     browser.press("Sign in").await;
     browser.lists("main a", &["blue/\nshop"]).await;
     stage.visit("stacks/default/other").await;
-    browser.sees("can give you a token for more").await;
+    browser.sees("Ask an administrator for a token").await;
     stage.visit("stacks/blue/shop/change").await;
-    browser.sees("Only an operator").await;
+    browser.sees("requires the operator role").await;
     browser.press("Graph").await;
     stage.select("net").await;
-    browser.sees_in(".why", "there is no program").await;
+    browser
+        .sees_in(".why", "was not found or is not executable")
+        .await;
     browser.lists(".buttons > *", &[]).await;
 
     let id = looks.split('_').nth(1).expect("anneal_ID_SECRET");
@@ -77,7 +81,7 @@ async fn the_root_leads_browsers_to_pages_that_take_no_markup() {
     let stage = Stage::new(DESK).await;
     let browser = &stage.browser;
     browser.go(&stage.origin).await;
-    browser.sees("There are no stacks yet").await;
+    browser.sees("No stacks yet").await;
     let other = reqwest::get(&stage.origin).await.expect("an answer");
     assert_eq!(other.url().path(), "/");
     assert!(other.text().await.expect("a text").contains("versions"));

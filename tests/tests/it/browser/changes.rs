@@ -18,7 +18,7 @@ async fn a_change_is_previewed_with_its_values_approved_and_watched() {
     let place = stage.cluster.dir().join("page").display().to_string();
     browser.press("New stack").await;
     browser.fill("Name", "no name").await;
-    browser.sees_in(".found", "can be no stack name").await;
+    browser.sees_in(".found", "invalid stack name").await;
     browser.fill("Name", "site").await;
     browser.fill("stack.yaml", &site).await;
     browser
@@ -29,14 +29,14 @@ async fn a_change_is_previewed_with_its_values_approved_and_watched() {
         .await;
     browser.fill("place", &place).await;
     browser.press("Preview").await;
-    browser.sees("1 created").await;
+    browser.sees("1 to create").await;
     browser.sees_in(".plan ins", &place).await;
     assert_eq!(stage.read("page"), None, "a preview makes nothing");
-    browser.press("Make it exactly so").await;
+    browser.press("Create stack").await;
     stage.shows(1, "converged").await;
     assert_eq!(stage.read("page").as_deref(), Some("one"));
 
-    browser.press("Change…").await;
+    browser.press("Edit…").await;
     browser.fill("template", &site.replace("one", "two")).await;
     // The stack has its parameter already.
     browser.sees("No problems").await;
@@ -48,10 +48,10 @@ async fn a_change_is_previewed_with_its_values_approved_and_watched() {
         &format!("up site -p place={place}"),
         &SITE.replace("one", "theirs"),
     );
-    browser.press("Change it exactly so").await;
+    browser.press("Apply plan").await;
     browser.lists(".plan dd", &["theirs → two"]).await;
     assert_eq!(stage.read("page").as_deref(), Some("theirs"));
-    browser.press("Change it exactly so").await;
+    browser.press("Apply plan").await;
     stage.shows(3, "converged").await;
     browser.sees_in(".stack-head", "in a browser").await;
     assert_eq!(stage.read("page").as_deref(), Some("two"));
@@ -77,11 +77,11 @@ async fn a_failed_stack_goes_back_to_any_revision_with_its_difference_and_is_del
     browser.lists(".revisions strong", &["3", "2", "1"]).await;
 
     browser
-        .click("//li[@data-key=1]//button[.='Compare with now']")
+        .click("//li[@data-key=1]//button[.='Show diff']")
         .await;
     browser.lists(".revisions dd", &["three → one"]).await;
     browser
-        .click("//li[@data-key=1]//button[.='Go back to it…']")
+        .click("//li[@data-key=1]//button[.='Roll back…']")
         .await;
     browser
         .lists(
@@ -89,16 +89,14 @@ async fn a_failed_stack_goes_back_to_any_revision_with_its_difference_and_is_del
             &["delete", "update", "three → one"],
         )
         .await;
-    browser.press("Go back").await;
+    browser.press("Roll back").await;
     stage.shows(4, "converged").await;
     assert_eq!(stage.read("page").as_deref(), Some("one"));
 
     browser.press("Delete…").await;
-    browser
-        .lists("dialog :disabled", &["Delete the stack"])
-        .await;
-    browser.fill("Type site to go on", "site").await;
-    browser.press("Delete the stack").await;
+    browser.lists("dialog :disabled", &["Delete stack"]).await;
+    browser.fill("Type site to confirm", "site").await;
+    browser.press("Delete stack").await;
     browser.sees("This stack was deleted").await;
     assert_eq!(stage.read("page"), None);
     stage.end().await;
@@ -120,21 +118,21 @@ resources:
     stage.visit("stacks/default/site/resource/large").await;
     browser.sees_in(".sides td", "9007199254740993").await;
 
-    browser.press("Change…").await;
+    browser.press("Edit…").await;
     browser.fill("word", "x").await;
     browser.keys(&[BACKSPACE]).await;
     browser.press("Preview").await;
-    browser.sees("Nothing would change").await;
+    browser.sees("No resource changes").await;
 
     // The plan has scrolled the tabs under the bar at the top.
     browser.run("scrollTo(0, 0)").await;
     browser.press("Revisions").await;
-    browser.press("Go back to it…").await;
+    browser.press("Roll back…").await;
     browser.lists("dialog dd", &["true → false"]).await;
     browser.sees("hidden parameters are not compared").await;
     browser.run("history.back()").await;
     browser.lists("dialog", &[]).await;
-    browser.press("Discard it").await;
+    browser.press("Discard draft").await;
     stage.end().await;
 }
 
@@ -148,9 +146,9 @@ async fn a_paused_stack_starts_nothing_until_it_is_resumed() {
     // Of a first revision, going back would delete everything.
     browser.press("Cancel…").await;
     browser
-        .lists("label:has(:checked)", &["stays as it is, paused"])
+        .lists("label:has(:checked)", &["Keep the current state and pause"])
         .await;
-    browser.press("Leave it").await;
+    browser.press("Dismiss").await;
 
     stage.select("slow").await;
     browser.sees_in(".log", "under way").await;
@@ -158,7 +156,7 @@ async fn a_paused_stack_starts_nothing_until_it_is_resumed() {
     stage.shows(1, "paused").await;
     browser.lists(":focus", &["Resume"]).await;
     stage.write("gate", "");
-    browser.sees_in(".log", "exit code 0").await;
+    browser.sees_in(".log", "exited with code 0").await;
     stage.select("next").await;
     browser.sees_in(".why", "paused").await;
     browser.press("Resume").await;
@@ -192,14 +190,14 @@ async fn the_page_outlives_its_member_and_what_that_left_in_doubt_is_resolved() 
     stage.visit("stacks/default/work/resource/slow").await;
     browser.sees_in(".log", "under way").await;
     stage.cluster.members[0].kill();
-    browser.sees("Not live").await;
+    browser.sees("Disconnected").await;
     stage.cluster.members[0].restart();
     browser.lists("#live", &[""]).await;
 
     browser.lists(".box.is-on_hold .name", &["slow"]).await;
-    browser.press("Say what is there…").await;
-    browser.fill("Its id", "job-7").await;
-    browser.press("Say so").await;
+    browser.press("Resolve…").await;
+    browser.fill("Physical ID", "job-7").await;
+    browser.press("Resolve").await;
     stage.shows(1, "converged").await;
     browser.sees_in(".facts", "job-7").await;
     // The button that had the focus is gone.

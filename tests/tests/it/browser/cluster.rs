@@ -29,10 +29,10 @@ async fn work_an_alarm_a_lost_member_and_a_lost_quorum_are_seen() {
     browser.click("//header//a[span[@class='alarm']]").await;
 
     stage.cluster.members[2].kill();
-    browser.sees("1 member can't be reached").await;
-    browser.sees_in(MEMBERS, "learner\tcan't be reached").await;
+    browser.sees("1 member unreachable").await;
+    browser.sees_in(MEMBERS, "learner\tunreachable").await;
     stage.cluster.members[1].kill();
-    browser.sees("No leader is known").await;
+    browser.sees("No leader: changes are unavailable").await;
     stage.visit("stacks").await;
     browser
         .sees_in("#live", stage.cluster.members[1].address())

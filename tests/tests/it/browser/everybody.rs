@@ -16,12 +16,18 @@ const PAGES: [(&str, &str); 10] = [
     ("stacks", "failed: net"),
     ("new", "No problems"),
     ("cluster", "create shop"),
-    ("stacks/default/shop", "1 other waits"),
-    ("stacks/default/shop/resource/long", "Declared and found"),
-    ("stacks/default/shop/resources", "3 found"),
-    ("stacks/default/shop/events", "there is no program"),
-    ("stacks/default/shop/outputs", "Save as a file"),
-    ("stacks/default/shop/revisions", "declared now"),
+    ("stacks/default/shop", "Blocks 1 other resource"),
+    (
+        "stacks/default/shop/resource/long",
+        "Desired and actual state",
+    ),
+    ("stacks/default/shop/resources", "3 resources found"),
+    (
+        "stacks/default/shop/events",
+        "was not found or is not executable",
+    ),
+    ("stacks/default/shop/outputs", "Download"),
+    ("stacks/default/shop/revisions", "current"),
     ("stacks/default/shop/change", "Add files"),
 ];
 

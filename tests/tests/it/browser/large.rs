@@ -35,15 +35,15 @@ async fn a_follower_finds_one_failure_among_many_and_knows_what_was_done_before_
     browser.go(&format!("{page}/resource/zz")).await;
     browser.sees("wanted-so").await;
     browser.press("Cluster").await;
-    browser.sees("1,200 objects made").await;
+    browser.sees("1,200 objects created").await;
     browser.sees_in(".chart .scale", "/s").await;
     browser.sees_in(".chart .times", "min ago").await;
 
     for (query, said) in [
-        ("", "The first 300"),
-        ("q=119&in=many", "12 found"),
-        ("q=LAST&in=many", "No resource is like this"),
-        ("q=LAST", "1 found"),
+        ("", "Showing the first 300"),
+        ("q=119&in=many", "12 resources found"),
+        ("q=LAST&in=many", "No matching resources"),
+        ("q=LAST", "1 resource found"),
         ("phase=failed", "zone_Last"),
     ] {
         browser.go(&format!("{page}/resources?{query}")).await;
@@ -51,6 +51,6 @@ async fn a_follower_finds_one_failure_among_many_and_knows_what_was_done_before_
     }
     fs::write(&file, "").expect("a file");
     anneal.ok(&["up", "large.yaml"]);
-    browser.sees("No resource is like this").await;
+    browser.sees("No matching resources").await;
     assert_eq!(browser.complaints().await, [""; 0]);
 }

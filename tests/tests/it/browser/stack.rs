@@ -32,19 +32,23 @@ async fn what_waits_leads_to_what_holds_it_up_and_goes_on_when_that_is_mended() 
     browser.press("shop").await;
     stage.shows(1, "failed").await;
     browser.lists(".box.is-failed .name", &["net"]).await;
-    browser.sees("24 others wait for it").await;
+    browser.sees("Blocks 24 other resources").await;
     assert_eq!(browser.run(CROSSES).await, false);
-    browser.press("Try again").await;
-    browser.sees("all that had failed is tried again").await;
+    browser.press("Retry").await;
+    browser.sees("Retrying all failed resources").await;
 
     stage.select("r14").await;
-    browser.sees("waits for r13").await;
-    browser.sees_in(".chain", "there is no program").await;
+    browser.sees("waiting for r13").await;
+    browser
+        .sees_in(".chain", "was not found or is not executable")
+        .await;
     browser.press("net").await;
-    browser.sees_in(".events", "there is no program").await;
+    browser
+        .sees_in(".events", "was not found or is not executable")
+        .await;
     // While it is broken: once mended, it might be tried again by itself first.
-    browser.press("Try again now").await;
-    browser.sees("net is tried again").await;
+    browser.press("Retry now").await;
+    browser.sees("Retrying net").await;
 
     symlink("/bin/true", stage.cluster.dir().join("connect")).expect("a program");
     stage.anneal("stack update shop -f stack.yaml");
@@ -64,13 +68,15 @@ async fn an_open_resource_is_followed_when_it_starts_goes_and_comes_back() {
     let work = format!("{GATED}{late}");
     stage.declare("stack create work", &work);
     stage.visit("stacks/default/work/resource/late").await;
-    browser.sees("waits for slow").await;
+    browser.sees("waiting for slow").await;
     stage.write("gate", "");
     browser.sees_in(".log", "at last").await;
     stage.declare("up work", FINE);
-    browser.sees("no such resource any more").await;
+    browser.sees("no longer in the stack").await;
     stage.declare("up work", &work);
-    browser.sees_in(".resource", "it is as declared").await;
+    browser
+        .sees_in(".resource", "up to date with the template")
+        .await;
     stage.end().await;
 }
 
@@ -89,7 +95,7 @@ async fn drift_that_somebody_else_has_found_is_shown_beside_what_was_declared() 
 
     browser.sees_in(".rows", "1 drifted").await;
     browser.press("site").await;
-    browser.sees("Not all is as declared").await;
+    browser.sees("Drift detected").await;
     browser.lists(".box.is-drifted .name", &["page"]).await;
     browser.press("Resources").await;
     browser.lists(".rows .what", &["other", "page"]).await;
@@ -97,11 +103,11 @@ async fn drift_that_somebody_else_has_found_is_shown_beside_what_was_declared() 
     browser.lists(".rows .what", &["page"]).await;
     browser.press("page").await;
     browser.lists(".differs td", &["one", other]).await;
-    browser.sees_in(".sides", "before it drifted").await;
-    browser.sees("when it was first seen to differ").await;
+    browser.sees_in(".sides", "(before drift)").await;
+    browser.sees("when the drift was first detected").await;
 
     stage.write("page", "three");
-    browser.press("Check").await;
+    browser.press("Check drift").await;
     browser.lists(".differs td", &["one", "three"]).await;
     stage.write("page", "one");
     stage.anneal("stack check site");
@@ -144,7 +150,9 @@ async fn a_folded_stack_names_what_fails_moves_and_waits() {
     browser.sees_in(".box.is-settled", "1,100 × None").await;
     browser.sees_in(".box.is-failed .kind", "1 failed").await;
     browser.lists(".box.is-waiting .title", &["web"]).await;
-    browser.sees_in(".reasons", "there is no program").await;
+    browser
+        .sees_in(".reasons", "was not found or is not executable")
+        .await;
     browser.lists(".side .name", &["zone", "slow", "web"]).await;
     browser.click("//a[span='2 × Command']").await;
     browser.lists(".rows .name", &["slow", "zone"]).await;

@@ -47,7 +47,7 @@ impl Stage {
             .to_owned();
         let origin = invitation.split_once("/ui/").expect("a page").0.to_owned();
         browser.go(&invitation).await;
-        browser.sees("There are no stacks yet").await;
+        browser.sees("No stacks yet").await;
         Self {
             browser,
             cluster,
