@@ -1,16 +1,16 @@
 #!/usr/bin/env bash
-# Chaos for long, as runs of some minutes one after the other, each with the next seed, three members and five (with a
-# learner) by turns; by turns too, with failpoints and disks, with nothing more, and beginning with the released build, whose
-# binary is RELEASED, if that is set:
+# Runs a series of short chaos tests with consecutive seeds. Runs alternate between three members
+# and five members with a learner. They also rotate through three modes: failpoints and disk faults,
+# default faults only, and an upgrade from the binary in RELEASED (if set).
 #
-#   chaos-long.sh start  BIN DIR [MINUTES [SEED]]   in the background, for about so many minutes (60), from that seed (1)
-#   chaos-long.sh run    BIN DIR [MINUTES [SEED]]   the same in the foreground
-#   chaos-long.sh stop   BIN DIR                    ends it early
-#   chaos-long.sh report BIN DIR                    what there is so far
+#   chaos-long.sh start  BIN DIR [MINUTES [SEED]]   run in the background (60 minutes, seed 1)
+#   chaos-long.sh run    BIN DIR [MINUTES [SEED]]   run in the foreground
+#   chaos-long.sh stop   BIN DIR                    stop early
+#   chaos-long.sh report BIN DIR                    print the results so far
 #
-# BIN is the directory in which `make chaos` keeps its programs; DIR takes a report of each run (DIR/reports), what it
-# leaves (DIR/seed-N) and the total (DIR/total.txt). SIGTERM and Ctrl-C end the run under way early, which counts as far as it
-# came, and the total is written. After `kill -9` of the script the run under way still ends by itself, and `report` tells.
+# BIN holds the binaries built by `make chaos`. DIR receives reports (DIR/reports), run artifacts
+# (DIR/seed-N) and the summary (DIR/total.txt). SIGTERM or Ctrl-C stops the current run and adds its
+# partial results to the summary. After `kill -9`, the current run still finishes; use `report`.
 set -euo pipefail
 
 usage() { sed -n '2,14s/^# \{0,1\}//p' "$0" >&2; exit 2; }
@@ -19,7 +19,7 @@ verb=$1 bin=$2 dir=$3 minutes=${4:-60} seed=${5:-1}
 each=${CHAOS_RUN_MINUTES:-5}
 log=$dir/chaos.log
 
-total() { # what all reports so far say together, and as the exit code
+total() { # Summarizes all reports. The exit code reflects the combined result.
   local code=0
   "$bin/chaos" --sum "$dir/reports" >"$dir/total.txt" || code=$?
   cat "$dir/total.txt"
@@ -35,11 +35,11 @@ one_run() { # SEED
     [ "$(id -u)" != 0 ] || shape+=(--disks)
   fi
   [ $((seed % 3)) != 2 ] || [ -z "${RELEASED:-}" ] || shape+=(--released "$RELEASED")
-  # A session of its own: a Ctrl-C reaches it through us alone, once.
+  # Use a separate session, so that the run receives Ctrl-C only once, forwarded by this script.
   setsid "$bin/chaos" --seed "$seed" --minutes "$each" "${shape[@]}" \
     --report "$dir/reports/seed-$(printf %06d "$seed").json" --keep "$dir/seed-$seed" >>"$log" 2>&1 &
   chaos=$!
-  # A trap interrupts a wait; the run is waited for all the same.
+  # A trap interrupts `wait`, so keep waiting until the run exits.
   while kill -0 "$chaos" 2>/dev/null; do wait "$chaos" || true; done
   chaos=
 }
@@ -64,7 +64,7 @@ case $verb in
   start)
     mkdir -p "$dir"
     setsid nohup "$0" run "$bin" "$dir" "$minutes" "$seed" >"$dir/out.txt" 2>&1 </dev/null &
-    echo "chaos for $minutes minutes: pid $!; so far: $0 report $bin $dir"
+    echo "Running chaos tests for $minutes minutes (pid $!). To see the results so far: $0 report $bin $dir"
     ;;
   run) run ;;
   stop)

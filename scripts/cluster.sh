@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
-# Three members on this machine, to play with: cluster.sh PATH-TO-ANNEAL. Ctrl-C ends them; their data stays in
-# ./cluster.anneal, so the next call goes on where this one ended.
+# Runs a local three-member cluster until Ctrl-C. Data is stored in ./cluster.anneal and reused by
+# the next run.
+#
+# Usage: cluster.sh PATH-TO-ANNEAL
 set -euo pipefail
 anneal=$1
 dir=${ANNEAL_CLUSTER_DIR:-cluster.anneal}
@@ -35,16 +37,16 @@ done
 
 cat <<TRY
 
-Three members are up. In another terminal:
+A three-member cluster is running. Try these commands in another terminal:
 
   export ANNEAL_ENDPOINTS=$endpoints
   export PATH=\$PATH:$(dirname "$anneal")
   anneal cluster members
   anneal stack create work -f examples/slow.yaml
   anneal stack watch work
-  kill -9 ${pids[0]}              # in the middle of it: another member leads and goes on
+  kill -9 ${pids[0]}              # kill a member during the rollout; the others take over
   anneal stack delete work --wait
 
-Ctrl-C here ends the members; their data stays in $dir.
+Press Ctrl-C to stop the cluster. Its data remains in $dir.
 TRY
 wait

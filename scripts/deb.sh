@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
-# Makes a Debian package of a release binary and prints its path: deb.sh PATH-TO-ANNEAL DIRECTORY. MAINTAINER="Name <mail>" is who
-# answers for it, and REVISION=1 what follows the version.
+# Builds a Debian package from a release binary and prints its path. MAINTAINER="Name <mail>" sets
+# the maintainer, and REVISION sets the Debian revision (default: 1).
+#
+# Usage: deb.sh PATH-TO-ANNEAL DIRECTORY
 set -euo pipefail
 umask 022
 cd "$(dirname "$0")/.."
@@ -25,10 +27,11 @@ doc=$root/usr/share/doc/anneal
 install -D -m 644 packaging/debian/copyright "$doc/copyright"
 install -D -m 644 packaging/debian/lintian-overrides "$root/usr/share/lintian/overrides/anneal"
 date=$(git log -1 --format=%cD 2>/dev/null || date -R)
-printf 'anneal (%s) unstable; urgency=medium\n\n  * Built from the repository; `git log` tells what has changed.\n\n -- %s  %s\n' \
+printf 'anneal (%s) unstable; urgency=medium\n\n  * Built from the repository; see `git log` for changes.\n\n -- %s  %s\n' \
   "$version" "$maintainer" "$date" | gzip --best --no-name >"$doc/changelog.Debian.gz"
 
-# Which packages have the libraries that it needs. What it was linked with is what it needs at least.
+# Lists the packages that provide the binary's shared libraries. The installed versions become the
+# minimum versions.
 needs() {
   ldd "$binary" 2>/dev/null | awk '$2 == "=>" && $3 ~ /^\// { print $3 }' | while read -r library; do
     package=$(dpkg-query -S "$(realpath "$library")" "*/$(basename "$library")" 2>/dev/null | head -n 1 | cut -d: -f1)

@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
-# The demo with a provider of Terraform: demo-aws.sh DIRECTORY-OF-BINARIES DIRECTORY. Converges examples/aws.yaml with Terraform's
-# provider for AWS, which speaks to a stand-in on this machine; changes it, changes the world by hand, kills the engine while a server
-# is being changed, and takes everything down. DIRECTORY keeps the provider, if it had to be got, and the stand-in for the next time.
+# Deploys examples/aws.yaml with the Terraform AWS provider against a local AWS mock. The demo
+# updates the stack, repairs drift, kills the engine during a server update, and deletes the stack.
+# DIRECTORY caches the downloaded provider and the mock between runs.
+#
+# Usage: demo-aws.sh DIRECTORY-OF-BINARIES DIRECTORY
 set -euo pipefail
 bin=$1
 mkdir -p "$2"
@@ -10,16 +12,16 @@ here=$(cd "$(dirname "$0")" && pwd)
 wanted='hashicorp/aws@~> 5.0'
 export ANNEAL_HOST_DIR=$kept/host
 
-# Processes that keep a provider end when their directory is gone.
+# Plugin supervisors exit when their directory is removed.
 end_providers() { rm -rf "$ANNEAL_HOST_DIR/terraform"; }
 
 if [ -z "${MOTO:-}" ]; then
   MOTO=$("$here/moto.sh" "$kept/moto")
-  echo "Terraform's provider for AWS is looked for where Terraform's settings say, and fetched if it is not there (150 MB)."
+  echo "Searching Terraform's configured locations for the AWS provider. If missing, it is downloaded (150 MB)."
   trap end_providers EXIT
   "$bin/anneal" provider list --provider "$wanted" >/dev/null || {
     cat >&2 <<'TRY'
-With the provider's zip file, its program, or a folder that `terraform providers mirror` has made, this goes on:
+Failed to load the provider. Install it from a zip file, a binary or a `terraform providers mirror` directory, then retry:
 TRY
     echo "    ANNEAL_HOST_DIR='$ANNEAL_HOST_DIR' '$bin/anneal' provider install hashicorp/aws --from PATH" >&2
     exit 1
@@ -27,7 +29,7 @@ TRY
   end_providers
   trap - EXIT
   export MOTO
-  # From here on nothing leaves this machine, and where the kernel lets us, nothing can.
+  # The rest of the demo needs only loopback, so isolate it in a network namespace if permitted.
   own=(unshare --map-root-user --net --)
   up='ip link set lo up'
   if "${own[@]}" sh -c "$up" 2>/dev/null; then
@@ -41,11 +43,11 @@ member= cloud=
 free_port() { python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'; }
 say() { printf '\n\033[1m── %s\033[0m\n' "$*"; }
 run() { printf '\033[2m$ anneal %s\033[0m\n' "$*"; "$bin/anneal" "$@"; }
-until_true() { # WHAT COMMAND…: waits up to 90 s
+until_true() { # Usage: until_true DESCRIPTION COMMAND... Waits up to 90 s.
   local what=$1 end=$((SECONDS + 90)); shift
   until "$@" >/dev/null 2>&1; do
     if [ "$SECONDS" -ge "$end" ]; then
-      echo "demo: $what did not happen within 90 s; the member's log is:" >&2
+      echo "demo: timed out after 90 s waiting for $what. Member log:" >&2
       tail -n 30 "$work/member.log" >&2
       exit 1
     fi
@@ -67,7 +69,7 @@ trap finish EXIT INT TERM
 
 port=$(free_port)
 export ANNEAL_ENDPOINTS=127.0.0.1:$(free_port)
-# What the provider reads of its surroundings is that of the engine.
+# The provider inherits the engine's environment.
 unset "${!AWS_@}"
 export AWS_ENDPOINT_URL=http://127.0.0.1:$port AWS_ACCESS_KEY_ID=demo AWS_SECRET_ACCESS_KEY=demo
 export AWS_EC2_METADATA_DISABLED=true AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null
@@ -76,7 +78,7 @@ export AWS_DEFAULT_REGION=eu-west-1 NO_PROXY=127.0.0.1
 "$MOTO" -H 127.0.0.1 -p "$port" >"$work/moto.log" 2>&1 &
 cloud=$!
 python=$(dirname "$MOTO")/python
-# by_hand WHAT: shows the cloud, or changes it, as somebody does who knows nothing of Anneal.
+# Usage: by_hand show|close|is-open. Reads or modifies the cloud directly, bypassing Anneal.
 by_hand() {
   "$python" - "$1" <<'PYTHON'
 import sys, boto3
@@ -100,48 +102,48 @@ PYTHON
 start_member() {
   "$bin/anneal" serve --data-dir "$work/data" --listen "$ANNEAL_ENDPOINTS" >>"$work/member.log" 2>&1 &
   member=$!
-  until_true "the member's start" "$bin/anneal" cluster status
+  until_true "the member to start" "$bin/anneal" cluster status
 }
 has_begun() { "$bin/anneal" resource show aws server -o json | grep -q '"phase": *"in_flight"'; }
 has_converged() { "$bin/anneal" stack show aws -o json | grep -q '"status": *"converged"'; }
 
 cp "$here/../examples/aws.yaml" "$work/"
-until_true "the start of the stand-in for AWS" "$python" -c "import socket; socket.create_connection(('127.0.0.1', $port))"
+until_true "the AWS mock to start" "$python" -c "import socket; socket.create_connection(('127.0.0.1', $port))"
 
-say "A member of a one-member cluster, and a stand-in for AWS on $AWS_ENDPOINT_URL"
+say "Start a single-member cluster, with an AWS mock at $AWS_ENDPOINT_URL"
 start_member
 echo "pid $member"
 
-say "A bucket, a network, a security group and a server, by Terraform's provider"
+say "Create a bucket, a network, a security group and a server with the Terraform AWS provider"
 run up aws -f "$work/aws.yaml" --observe-interval 2s
 by_hand show
 
-say "The same template again: nothing to do"
+say "Apply the same template again: no changes are needed"
 run up aws -f "$work/aws.yaml"
 
-say "Port 443 is let in too: the security group is changed, and nothing else"
+say "Open port 443: only the security group is updated"
 sed -i 's/^\( *\)- { protocol: tcp, from_port: 80.*/&\n\1- { protocol: tcp, from_port: 443, to_port: 443, cidr_blocks: [0.0.0.0\/0] }/' "$work/aws.yaml"
 run up aws -f "$work/aws.yaml"
 by_hand show
 
-say "Somebody closes all ports by hand"
+say "Close all ports outside Anneal: the drift is detected and repaired"
 by_hand close
-until_true "the healing of the security group" by_hand is-open
-"$bin/anneal" stack events aws | grep -iE 'drift|differ|heal' | tail -n 3 || true
+until_true "the security group to be repaired" by_hand is-open
+"$bin/anneal" stack events aws | grep -iE 'drift|differ|heal|repair' | tail -n 3 || true
 by_hand show
 
-say "The server is to be larger, and the engine is killed (kill -9) while that is under way"
+say "Resize the server, and kill the engine (kill -9) during the update"
 run stack update aws -f "$work/aws.yaml" -p size=t3.large
-until_true "the change's begin" has_begun
+until_true "the update to start" has_begun
 kill -9 "$member"; wait "$member" 2>/dev/null || true
-echo "    killed pid $member; the provider goes on by itself"
+echo "    killed pid $member; the provider plugin keeps running"
 
-say "It starts again, and takes up what the provider has come to"
+say "Restart the engine: it collects the provider's result and finishes the update"
 start_member
-until_true "convergence" has_converged
+until_true "the stack to converge" has_converged
 run stack show aws
 by_hand show
 
-say "Everything is taken down"
+say "Delete the stack"
 run down aws
 by_hand show

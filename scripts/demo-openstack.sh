@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
-# The demo in an OpenStack cloud: demo-openstack.sh DIRECTORY-OF-BINARIES. Converges examples/openstack/web-server.yaml in the cloud
-# that the environment names, has a server vanish, changes who may come in, and takes everything down. IMAGE, FLAVOR and
-# PUBLIC_NETWORK name what the cloud has, if it is not what the example says. Leaves nothing behind.
+# Deploys examples/openstack/web-server.yaml to the OpenStack cloud set in the environment. The demo
+# recovers from a deleted server, updates a security group, and deletes the stack. IMAGE, FLAVOR and
+# PUBLIC_NETWORK override the template's defaults.
+#
+# Usage: demo-openstack.sh DIRECTORY-OF-BINARIES
 set -euo pipefail
 if [ -z "${OS_CLOUD:-}${OS_AUTH_URL:-}" ]; then
-  echo "This needs an OpenStack cloud: set OS_CLOUD to one of clouds.yaml, or source an openrc file."
+  echo "No OpenStack cloud is configured. Set OS_CLOUD to an entry in clouds.yaml, or source an openrc file."
   exit 1
 fi
 bin=$1
@@ -16,11 +18,11 @@ member= made=
 free_port() { python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])' 2>/dev/null || echo $((20000 + RANDOM % 20000)); }
 say() { printf '\n\033[1m── %s\033[0m\n' "$*"; }
 run() { printf '\033[2m$ anneal %s\033[0m\n' "$*"; "$bin/anneal" "$@"; }
-until_true() { # WHAT SECONDS COMMAND…
+until_true() { # Usage: until_true DESCRIPTION SECONDS COMMAND...
   local what=$1 end=$((SECONDS + $2)); shift 2
   until "$@" >/dev/null 2>&1; do
     if [ "$SECONDS" -ge "$end" ]; then
-      echo "demo: $what did not happen in time; the member's log is:" >&2
+      echo "demo: timed out waiting for $what. Member log:" >&2
       tail -n 30 "$work/member.log" >&2
       exit 1
     fi
@@ -30,13 +32,13 @@ until_true() { # WHAT SECONDS COMMAND…
 finish() {
   status=$?
   trap - EXIT
-  # What is in the cloud costs money: nothing keeps it from going.
-  trap 'echo "    still taking it down"' INT TERM
+  # Leaked cloud resources cost money, so signals must not interrupt the cleanup.
+  trap 'echo "    still deleting the stack"' INT TERM
   if [ -n "$made" ]; then
-    [ "$status" = 0 ] || say "Everything is taken down"
+    [ "$status" = 0 ] || say "Delete the stack"
     setsid --wait "$bin/anneal" stack delete "$stack" --wait=5m >"$work/deletion" 2>&1 || {
       status=1
-      echo "demo: the cloud may still have objects whose names begin with $stack:" >&2
+      echo "demo: cleanup failed; resources whose names start with $stack may remain in the cloud:" >&2
       cat "$work/deletion" >&2
     }
   fi
@@ -59,7 +61,7 @@ done
 
 list() {
   if ! command -v openstack >/dev/null; then
-    echo "    (with the \`openstack\` client on the PATH, this would be the cloud's own listing)"
+    echo "    (install the \`openstack\` client to list the cloud's resources here)"
     return
   fi
   printf '\033[2m$ openstack %s list\033[0m\n' "$1"
@@ -68,37 +70,37 @@ list() {
 server() { "$bin/anneal" resource show "$stack" server -o json | sed -n 's/^ *"physical_id": *"\(.*\)",*$/\1/p' | head -n 1; }
 is_another() { [ -n "$(server)" ] && [ "$(server)" != "$1" ] && "$bin/anneal" stack show "$stack" -o json | grep -q '"status": *"converged"'; }
 
-say "A member of a one-member cluster, which knows the cloud ${OS_CLOUD:-at $OS_AUTH_URL}"
-# A Ctrl-C is not for it: it is needed to take everything down.
+say "Start a single-member cluster for the cloud ${OS_CLOUD:-at $OS_AUTH_URL}"
+# Use a separate session: the member must survive Ctrl-C to delete the stack.
 setsid "$bin/anneal" serve --data-dir "$work/data" --listen "$ANNEAL_ENDPOINTS" >>"$work/member.log" 2>&1 &
 member=$!
-until_true "the member's start" 30 "$bin/anneal" cluster status
+until_true "the member to start" 30 "$bin/anneal" cluster status
 echo "pid $member"
 
-say "A network, a router, a port with its rules, a key, a server, and a public address"
+say "Create a network, a router, a port, a security group, a key pair, a server and a floating IP"
 made=yes
 run up "$stack" "${flags[@]}" --observe-interval 2s
 list server
 
-say "The same template again: nothing to do, and the cloud is not asked"
+say "Apply the same template again: no changes and no cloud API calls are needed"
 run up "$stack" "${flags[@]}"
 
 if command -v openstack >/dev/null; then
-  say "Somebody deletes the server"
+  say "Delete the server outside Anneal: the drift is detected and the server is recreated"
   lost=$(server)
   printf '\033[2m$ openstack server delete %s\033[0m\n' "$lost"
   openstack server delete --wait "$lost"
-  until_true "the healing of the server" 300 is_another "$lost"
-  "$bin/anneal" stack events "$stack" | grep -iE 'drift|vanish|gone|heal' | tail -n 3 || true
+  until_true "the server to be recreated" 300 is_another "$lost"
+  "$bin/anneal" stack events "$stack" | grep -iE 'drift|vanish|gone|heal|repair|no longer exists' | tail -n 3 || true
   list server
 fi
 
-say "Port 443 is let in too: the security group changes, and nothing else does"
+say "Open port 443: only the security group is updated"
 sed -i 's/^\( *\)- { protocol: icmp }/&\n\1- { protocol: tcp, port_range_min: 443, port_range_max: 443 }/' "$work/web-server.yaml"
 run up "$stack" "${flags[@]}"
 
-say "Everything is taken down"
+say "Delete the stack"
 run down "$stack"
 made=
 list server
-echo "    nothing is left of it"
+echo "    all resources were deleted"

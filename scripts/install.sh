@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
-# Copies `anneal` to where the shell finds it, with its man pages and completions: install.sh PATH-TO-ANNEAL PREFIX. Bash completes its
-# words from then on, if it has the package bash-completion.
+# Installs `anneal`, its man pages and its shell completions under PREFIX. Completion in Bash
+# requires the bash-completion package.
+#
+# Usage: install.sh PATH-TO-ANNEAL PREFIX
 set -euo pipefail
 prefix=$2
 
@@ -8,5 +10,5 @@ prefix=$2
 echo "$prefix/bin/anneal"
 case ":$PATH:" in
   *":$prefix/bin:"*) ;;
-  *) echo "Your shell does not look there yet: export PATH=\"$prefix/bin:\$PATH\"" ;;
+  *) echo "$prefix/bin is not on your PATH. To add it, run: export PATH=\"$prefix/bin:\$PATH\"" ;;
 esac

@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Puts `anneal` and what belongs to it below a prefix: lay-out.sh PATH-TO-ANNEAL PREFIX. The binary without what debuggers need, its man
-# pages, and the completion scripts of three shells.
+# Copies the stripped binary, the man pages and the Bash, Zsh and fish completions under PREFIX.
+#
+# Usage: lay-out.sh PATH-TO-ANNEAL PREFIX
 set -euo pipefail
 anneal=$1
 prefix=$2
 
 install -D -m 755 "$anneal" "$prefix/bin/anneal"
-# What debuggers need is two thirds of it; the names of functions stay, unless STRIP says otherwise.
+# Strip debug info to reduce the size. Function names are kept unless STRIP sets another flag.
 strip "${STRIP:---strip-debug}" "$prefix/bin/anneal" 2>/dev/null || true
 anneal=$prefix/bin/anneal
 completion() { install -D -m 644 <("$anneal" completion "$1") "$prefix/share/$2"; }

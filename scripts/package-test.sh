@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
-# Tries each way to have Anneal as a user would, outside of the checkout: package-test.sh PACKAGE TARBALL
+# Tests each installation method outside the checkout, and lists the tests that were skipped. Each
+# test runs on a temporary overlay of the root filesystem, in its own network and PID namespaces.
 #
-# Each trial has a copy of this machine's files that is gone with it, and a network and processes of its own. Says what was skipped.
-#   ROOT=directory   the files of another Debian instead
-#   BASE=image       what the container's image is built on; CONTAINER=no builds none
-#   FROM_GIT=yes      `cargo install` too, which compiles everything
+# Usage: package-test.sh PACKAGE TARBALL
+#
+#   ROOT=directory   use another Debian root filesystem
+#   BASE=image       base image for the container; CONTAINER=no skips the container test
+#   FROM_GIT=yes     also test `cargo install`, which compiles from scratch
 set -euo pipefail
 cd "$(dirname "$0")/.."
 package=$(realpath "$1")
@@ -18,21 +20,21 @@ base=${BASE:-docker.io/library/debian:12-slim}
 alone=(unshare --mount --pid --fork --net --mount-proc --kill-child)
 [ "$(id -u)" = 0 ] || alone+=(--map-root-user)
 
-# Runs a trial: its script in packaging/trials, its name, and what it is given.
+# Usage: try SCRIPT NAME FILE. Runs a script from packaging/trials in isolation.
 try() {
   local script=$1 name=$2
   shift 2
   echo "== $name"
-  if "${alone[@]}" "$trials/apart.sh" "${ROOT:-/}" "$trials/$script" "$@" </dev/null; then echo "   works"; else failed+=("$name"); fi
+  if "${alone[@]}" "$trials/apart.sh" "${ROOT:-/}" "$trials/$script" "$@" </dev/null; then echo "   passed"; else failed+=("$name"); fi
 }
 
 if ! command -v ip >/dev/null; then
   skipped+=("package and tarball: iproute2 is missing")
 elif ! "${alone[@]}" true 2>/dev/null; then
-  skipped+=("package and tarball: this user may not make namespaces")
+  skipped+=("package and tarball: no permission to create namespaces")
 else
   try package.sh "Debian package: install, start, upgrade, remove, purge" "$package"
-  try tarball.sh "tarball, where there is nothing else" "$tarball"
+  try tarball.sh "tarball: run in an empty chroot" "$tarball"
 fi
 
 if [ "${CONTAINER:-yes}" = no ]; then
@@ -40,19 +42,19 @@ if [ "${CONTAINER:-yes}" = no ]; then
 elif ! command -v podman >/dev/null; then
   skipped+=("container: podman is missing")
 elif ! podman image exists "$base" && ! podman pull --quiet "$base" >/dev/null 2>&1; then
-  skipped+=("container: $base can't be had; BASE=image names another")
+  skipped+=("container: failed to pull $base; set BASE to another image")
 else
   echo "== container"
-  if "$trials/container.sh" "$package"; then echo "   works"; else failed+=("container"); fi
+  if "$trials/container.sh" "$package"; then echo "   passed"; else failed+=("container"); fi
 fi
 
 if [ "${FROM_GIT:-no}" = yes ]; then
   echo "== cargo install"
-  # Without the settings of the checkout.
+  # Run outside the checkout, so that its Cargo configuration does not apply.
   if (cd "$work" && ${CARGO:-cargo} install --locked --git "file://$OLDPWD" --root "$work/installed" anneal) &&
-    "$work/installed/bin/anneal" version; then echo "   works"; else failed+=("cargo install"); fi
+    "$work/installed/bin/anneal" version; then echo "   passed"; else failed+=("cargo install"); fi
 else
-  skipped+=("cargo install: it compiles everything; FROM_GIT=yes has it tried")
+  skipped+=("cargo install: needs a full build; set FROM_GIT=yes to enable")
 fi
 
 for one in "${skipped[@]}"; do echo "skipped: $one"; done

@@ -1,29 +1,31 @@
 #!/usr/bin/env bash
-# record-release.sh NAME ANNEAL: has a released binary live through what members live through, and keeps the data
-# directories in tests/released/NAME/directories.tar.xz, with what it said of its stacks. tests/released/README.md says what
-# they are for. Nothing but /tmp/anneal-released and the port is used, and nothing of this machine is in what is kept.
+# Runs a released binary through typical scenarios, then archives its data directories and its stack
+# output in tests/released/NAME/directories.tar.xz (see tests/released/README.md). Uses only
+# /tmp/anneal-released and two local ports. The archive contains no host-specific data.
+#
+# Usage: record-release.sh NAME ANNEAL
 set -euo pipefail
 release=${1:?usage: record-release.sh NAME ANNEAL}
 anneal=$(realpath "${2:?usage: record-release.sh NAME ANNEAL}")
 kept=$(realpath "$(dirname "$0")/../tests/released")/$release
 root=/tmp/anneal-released world=/tmp/anneal-released/world
 listen=127.0.0.1:17400 second=127.0.0.1:17401
-mkdir "$root" # it is somebody else's if it is there
+mkdir "$root" # fails if another run owns the directory
 trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$root"' EXIT
 data=stopped/data
-exec 9<"$root"; flock 9 # the tests of released directories wait
+exec 9<"$root"; flock 9 # blocks the compatibility tests, which use the same path
 mkdir -p "$world" "$root/stopped/stops" "$kept"
 cd "$root"
 export ANNEAL_ENDPOINTS=$listen ANNEAL_HOST_DIR=$root/host ANNEAL_LOG=error
 
-serve() { # the log is kept from its first entry on
+serve() { # retains the Raft log from its first entry
   "$anneal" serve --data-dir "$data" --listen $listen --host-id released-host --engine-heartbeat 300ms --engine-lease 1500ms \
     --log-checkpoint-entries 1000000 --log-keep-entries 1000000 >>log 2>&1 9<&- &
   member=$!
   until quietly stack list; do kill -0 $member; sleep 0.1; done
 }
 stops=0
-stop() { # and keep the rows as they are now: replay is compared with them
+stop() { # also saves the current rows, which tests compare with a log replay
   kill -TERM $member; wait $member
   stops=$((stops + 1))
   cp -r "$data/state" "stopped/stops/$(printf %02d $stops)"
@@ -32,12 +34,12 @@ crash() { kill -KILL $member; wait $member || true; }
 quietly() { "$anneal" "$@" >/dev/null 2>&1; }
 may_fail() { quietly "$@" || true; }
 ok() { "$anneal" "$@" >/dev/null || { echo "anneal $* failed" >&2; exit 1; }; }
-template() { { echo 'heat_template_version: 2021-04-16'; cat; } >"$1.yaml"; } # NAME, its body on standard input
-put() { # STACK FLAGS: the template of that name, to the end
+template() { { echo 'heat_template_version: 2021-04-16'; cat; } >"$1.yaml"; } # NAME; reads the body from stdin
+put() { # STACK FLAGS: applies STACK.yaml and waits for convergence
   local stack=$1; shift
   ok up "$stack" -f "$stack.yaml" --wait=120s "$@"
 }
-tree() { # COUNT ROOT: each value is that of another one
+tree() { # COUNT ROOT: prints a tree in which each value references its parent
   echo "resources:"
   echo "  r0: { type: OS::Heat::Value, properties: { value: $2 } }"
   for ((n = 1; n < $1; n++)); do
@@ -45,7 +47,7 @@ tree() { # COUNT ROOT: each value is that of another one
   done
 }
 
-values() { # parameters, hidden ones too; many revisions, some forgotten; back to an old one
+values() { # plain and hidden parameters, many revisions (some pruned), and rollbacks
   template values <<'END'
 parameters:
   secret: { type: string, hidden: true }
@@ -72,7 +74,7 @@ END
   may_fail stack patch values -p n=6 --base-revision 1
 }
 
-files() { # both orders of replacement, one that is kept when its stack goes, and drift
+files() { # both replacement orders, a retained resource, and drift
   file() { echo "{ type: Anneal::File, depends_on: d, replacement_policy: $1, properties: { path: $world/d/$2, content: \"$3\", mode: '0640' } }"; }
   template site <<END
 resources:
@@ -97,7 +99,7 @@ END
   rm "$world/kept"
 }
 
-failures() { # retries that help, retries that do not, and every policy
+failures() { # successful and failed retries, and every failure policy
   template flaky <<END
 resources:
   late:
@@ -128,7 +130,7 @@ END
   ok stack delete timed --wait=60s
 }
 
-large() { # staged: more than one entry takes in
+large() { # staged submissions that span several log entries
   tree 1300 root | template tree; put tree
   tree 1300 trunk | template tree; put tree
   tree 700 trunk | template tree; put tree
@@ -136,7 +138,7 @@ large() { # staged: more than one entry takes in
   ok stack delete gone --wait=120s
 }
 
-interrupted() { # paused, cancelled, overtaken by the next revision, and a member killed in mid-work
+interrupted() { # paused, cancelled and superseded updates, and a crash during a rollout
   delays() { echo resources:; for n in 0 1 2; do echo "  r$n: { type: OS::Heat::Delay, properties: { min_wait: $1 } }"; done; echo "  z: { type: OS::Heat::None, depends_on: [r0, r1, r2] }"; }
   delays 1 | template waits; ok stack create waits -f waits.yaml
   ok stack pause waits --wait=60s
@@ -153,13 +155,13 @@ $(for n in $(seq 8); do echo "  c$n: { type: Anneal::Command, properties: { crea
 END
   ok stack create lost -f lost.yaml --parallelism 3
   sleep 1; crash; serve
-  until "$anneal" stack resources lost | grep -qE 'blind .*(on_hold|settled)'; do sleep 0.2; done
+  until "$anneal" stack resources lost -o json | jq -e 'any(.[]; .name == "blind" and (.phase == "on_hold" or .phase == "settled"))' >/dev/null; do sleep 0.2; done
   may_fail resource resolve lost blind --absent
   put lost --parallelism 0
   ok stack delete lost --wait=60s
 }
 
-members() { # a second one with a host of its own that is lost, and forgotten
+members() { # a second member on another host, which is killed and removed
   "$anneal" serve --data-dir second --listen $second --join $listen --host-id other-host --learner --label disk=fast \
     --engine-heartbeat 300ms --engine-lease 1500ms >>log 2>&1 9<&- &
   local other=$!
@@ -189,7 +191,7 @@ END
   ok stack delete waiting --wait=60s
 }
 
-groups() { # nested templates and both kinds of group; the stack stays
+groups() { # nested templates and both group types; the stack is not deleted
   template unit <<'END'
 resources:
   box: { type: OS::Heat::TestResource }
@@ -254,7 +256,7 @@ administration() { # tokens, and pausing the cluster
   ok cluster resume
 }
 
-lasting() { # what later releases find, say the same of, and go on with
+lasting() { # stacks that later releases must read, report identically and resume
   template files <<END
 resources:
   d: { type: Anneal::Directory, properties: { path: $world/d } }
@@ -265,7 +267,7 @@ END
   ok stack pause halted --wait=60s
 }
 
-busy() { # what is killed here has made its object, or has not
+busy() { # at the crash, some commands have created their object and others have not
   template busy <<END
 resources:
 $(for n in $(seq 0 39); do echo "  c$n: { type: Anneal::Command, properties: { create: 'sleep $((n % 2)); mktemp $world/c$n.XXXX; sleep $((1 - n % 2))', read: 'ls $world/c$n.* || exit 1', delete: 'rm -f $world/c$n.*' } }"; done)
@@ -274,7 +276,7 @@ END
   sleep 1
 }
 
-say() { # what it says of every stack
+say() { # DIRECTORY: records the CLI's output for every stack
   "$anneal" stack list --all-namespaces -o json | jq -r '.[] | .namespace + " " + .name' | while read -r namespace name; do
     ask() { "$anneal" --namespace "$namespace" stack "$@" "$name" -o json; }
     jq -n --arg stack "$namespace/$name" --argjson show "$(ask show)" --rawfile template <("$anneal" --namespace "$namespace" stack show "$name" --template) \
@@ -290,7 +292,7 @@ done
 say stopped; stop
 mkdir killed; cp -r stopped/data killed; data=killed/data
 echo busy >&2; serve; busy; say killed; crash
-until [ -z "$(pgrep -f "mktemp $world")" ]; do sleep 0.2; done # commands end with their member
+until [ -z "$(pgrep -f "mktemp $world")" ]; do sleep 0.2; done # commands exit with their member
 cp -r host world killed
 rm -f ./*/data/LOCK ./*/data/*/LOG* ./*/data/*/*/LOG*
 tar c --sort=name --owner=0 --group=0 --mtime=@0 stopped killed | xz -9e >"$kept/directories.tar.xz"

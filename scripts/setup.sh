@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Installs the system packages that the build needs and that are missing, and tells cargo where RocksDB is. Arguments are further
-# packages, of what tests or checks need.
-# Debian 12 with Rust, make and a C compiler is assumed. Does nothing, and needs no rights, when all is there.
+# Installs missing build dependencies and configures the RocksDB location for Cargo. Arguments name
+# extra packages for tests or checks. Assumes Debian 12 with Rust, make and a C compiler. Root
+# privileges are needed only if a package is missing.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 if ! command -v dpkg-query >/dev/null; then
-  echo "setup: this machine has no Debian packages. Install libclang and a C++ compiler, then: cargo build --release" >&2
+  echo "setup: dpkg was not found. Install libclang and a C++ compiler, then run: cargo build --release" >&2
   exit 1
 fi
 
@@ -30,9 +30,10 @@ if [ ${#missing[@]} -gt 0 ]; then
   "${sudo[@]}" apt-get install -y -qq --no-install-recommends "${missing[@]}" >&2
 fi
 
-# RocksDB and what it needs become part of the binary, if Debian's static libraries are there: it then starts sooner, needs no
-# package where it runs, and does not look up each thread's storage by a call (docs/decisions/system-rocksdb.md).
-# `librocksdb.so` is a linker script, since the build script of the bindings knows no other way.
+# Link RocksDB and its dependencies statically if Debian's static libraries are installed. The
+# binary then starts faster, needs no RocksDB package at runtime, and accesses thread-local storage
+# without a function call (docs/contributing/decisions/system-rocksdb.md). `librocksdb.so` is a
+# linker script, because the bindings' build script offers no other way to link these libraries.
 library=$(dpkg -L librocksdb-dev | grep -m1 '/librocksdb\.so$' || true)
 if [ -n "$library" ]; then
   from=$(dirname "$library")

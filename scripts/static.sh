@@ -1,16 +1,17 @@
 #!/usr/bin/env bash
-# Builds `anneal` so that it needs no library where it runs, and prints its path. All but the last step is shared with `make build`.
+# Builds a statically linked `anneal` and prints its path. Shares all but the final compilation step
+# with `make build`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 from=$(cc -print-file-name=librocksdb.a)
 libraries=("$from" "$(c++ -print-file-name=libstdc++.a)")
 for name in gflags snappy lz4 zstd bz2 z; do libraries+=("$(cc -print-file-name="lib$name.a")"); done
 for library in "${libraries[@]}"; do
-  # A compiler that knows no such library repeats its name.
+  # `-print-file-name` prints the bare name if the library is not found.
   [ -e "$library" ] || { echo "static: $library is missing: on Debian, apt-get install librocksdb-dev g++" >&2; exit 1; }
 done
 
-# The linker takes the first library of a name, and here there are only static ones.
+# The linker uses the first match on its search path, so add a directory of static libraries only.
 only=${CARGO_TARGET_DIR:-$PWD/target}/static-libraries
 mkdir -p "$only"
 ln -sf "${libraries[1]}" "$only/libstdc++.a"

@@ -1,12 +1,14 @@
 #!/usr/bin/env bash
-# Packs a binary that needs no libraries, and prints the path of the archive: tarball.sh PATH-TO-ANNEAL DIRECTORY
+# Packages a statically linked binary as a tarball and prints its path.
+#
+# Usage: tarball.sh PATH-TO-ANNEAL DIRECTORY
 set -euo pipefail
 umask 022
 cd "$(dirname "$0")/.."
 anneal=$(realpath "$1")
 out=$2
 if ldd "$anneal" 2>/dev/null | grep -q '=>'; then
-  echo "tarball: $anneal needs libraries of this machine, so it would not run on every other" >&2
+  echo "tarball: $anneal is dynamically linked; build a static binary with scripts/static.sh" >&2
   exit 1
 fi
 work=$(mktemp -d)
@@ -21,9 +23,9 @@ sed 's|/usr/bin/anneal|/usr/local/bin/anneal|' packaging/anneal.service >"$root/
 "$root/bin/anneal" config example | sed 's|^#data-dir = .*|data-dir = "/var/lib/anneal/member"|' >"$root/anneal.toml"
 cp LICENSE "$root/LICENSE"
 cat >"$root/README" <<END
-Anneal $version. The one program is bin/anneal, and it runs from any place: bin/anneal --help
+Anneal $version. The binary is self-contained and runs from any directory: bin/anneal --help
 
-To have it for everybody on this machine, as root:
+To install Anneal system-wide, run as root:
 
   cp -r bin share /usr/local/
   install -D -m 644 anneal.toml /etc/anneal/anneal.toml

@@ -1,8 +1,11 @@
 #!/usr/bin/env bash
-# What is tested on a real OpenStack cloud: test-openstack.sh [FILTER]. OS_CLOUD names it, in clouds.yaml. First the
-# provider and whole stacks, and what only administrators make if OS_ADMIN_CLOUD names the same cloud with their credentials. Then,
-# where the users `demo` and `admin` have the password `secret` (as in a cloud that is there for tests) and its openrc file was
-# sourced too, the stand-in is held against the real services.
+# Runs the provider and stack tests against the OpenStack cloud that OS_CLOUD names in clouds.yaml.
+# Admin-only resource types are tested if OS_ADMIN_CLOUD names admin credentials for that cloud.
+#
+# Also compares the fake OpenStack with the real services, if an openrc file is sourced and the
+# users `demo` and `admin` have the password `secret`, as is usual in a test cloud.
+#
+# Usage: test-openstack.sh [FILTER]
 set -uo pipefail
 cd "$(dirname "$0")/.."
 cargo=${CARGO:-cargo}
@@ -22,7 +25,7 @@ run_modules anneal-openstack drift:: imports:: lives:: lost:: replacements:: typ
 run_modules anneal-tests openstack:: || status=$?
 
 if [ "${OS_PASSWORD:-}" != secret ] || [ -z "${OS_AUTH_URL:-}" ]; then
-  echo "The stand-in is not compared with this cloud: that takes the openrc file of one that is there for tests."
+  echo "Skipping the comparison with the fake OpenStack: it requires the openrc file of a test cloud."
   exit $status
 fi
 "$cargo" build "${all[@]}" -p anneal-openstack-stand-in --bin openstack-stand-in || exit

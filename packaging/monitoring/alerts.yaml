@@ -1,23 +1,23 @@
-# Alerting rules for Prometheus. Every member has to be a target of one job; a job is one cluster.
+# Prometheus alerting rules. Use one job per cluster, with every member as a target.
 groups:
   - name: anneal
     rules:
       - alert: AnnealNoLeader
-        # Members that don't answer know of no leader either: so it also tells when all are down.
+        # Unreachable members count as having no leader, so the alert also fires if all are down.
         expr: max by (job) (anneal_has_leader or 0 * (up and on (job, instance) last_over_time(anneal_member_id[1d]))) == 0
         for: 30s
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.job }} has no leader"
-          description: "Nothing is changed or healed. A majority of the members is down, or can't reach each other: start them, and look at their logs."
+          description: "Updates and drift repair have stopped. A majority of members is down or partitioned. Start the missing members and check their logs."
 
       - alert: AnnealMemberMissing
         expr: up == 0 and on (job, instance) last_over_time(anneal_member_id[1d])
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "Member {{ $labels.instance }} of {{ $labels.job }} does not answer"
-          description: "Start it again with the same data directory. If it is gone for good, start a new one with --join, then `anneal cluster replace OLD`."
+          summary: "Member {{ $labels.instance }} of {{ $labels.job }} is unreachable"
+          description: "Restart the member with the same data directory. If the member is permanently lost, start a new member with --join, then run `anneal cluster replace OLD`."
 
       - alert: AnnealAlarm
         expr: max by (job, instance, alarm) (anneal_alarms) > 0
@@ -25,15 +25,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has raised the alarm {{ $labels.alarm }}"
-          description: "`anneal cluster alarms` says what was found and what to do."
+          description: "Run `anneal cluster alarms` for the cause and the suggested fix."
 
       - alert: AnnealWorkWaits
         expr: max by (job) (anneal_queue_age_seconds) > 300
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "Work in {{ $labels.job }} could have started {{ $value | humanizeDuration }} ago"
-          description: "`anneal stack explain STACK` says why: the engines are full, or the machine that it is bound to has none."
+          summary: "Ready actions in {{ $labels.job }} have been queued for {{ $value | humanizeDuration }}"
+          description: "The engines are at capacity, or the required host has no engine. Run `anneal stack explain STACK` for details."
 
       - alert: AnnealStackFailed
         expr: max by (job) (anneal_stacks{status="failed"}) > 0
@@ -41,14 +41,14 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "{{ $value }} stacks of {{ $labels.job }} have failed"
-          description: "`anneal stack list` names them, `anneal stack explain STACK` says why."
+          description: "Run `anneal stack list` to find the failed stacks, and `anneal stack explain STACK` for the cause."
 
       - alert: AnnealMemberBehind
         expr: min_over_time(anneal_apply_lag_entries[5m]) > 1000
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has been {{ $value }} log entries behind for 5 minutes"
-          description: "Look at its CPU and its disk."
+          description: "Check the member's CPU and disk usage."
 
       - alert: AnnealLogSlow
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(anneal_log_flush_seconds_bucket[5m]))) > 0.1
@@ -56,11 +56,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} takes {{ $value | humanizeDuration }} to write its log"
-          description: "Something else writes to its disk, or the disk is too slow. Above a second, leaders and leases are lost."
+          description: "The disk is too slow or is shared with another writer. Latency above 1 s causes leader elections and lost leases."
 
       - alert: AnnealLeasesLost
         expr: increase(anneal_leases_lost_total[15m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "The engine of {{ $labels.instance }} has lost its lease"
-          description: "Its actions were stopped and are looked at anew. The member was cut off, overloaded, or its disk too slow."
+          description: "The engine's actions were stopped, and their resources will be probed. The member was partitioned or overloaded, or its disk was too slow."

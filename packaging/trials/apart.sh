@@ -1,11 +1,14 @@
 #!/usr/bin/env bash
-# Runs a trial over the files of a machine, of which nothing changes: apart.sh ROOT SCRIPT FILE. To be started in namespaces of its own.
+# Runs a test script on a temporary overlay of ROOT, which stays unmodified. The caller must create
+# new namespaces first.
+#
+# Usage: apart.sh ROOT SCRIPT FILE
 set -euo pipefail
 below=$1
 script=$2
 file=$3
 
-# Nothing that is mounted here is seen by others, and it is gone with the last process.
+# These mounts are private to the namespace and disappear when its last process exits.
 mount -t tmpfs trial /mnt
 mkdir /mnt/upper /mnt/work /mnt/root
 mount -t overlay trial -o "lowerdir=$below,upperdir=/mnt/upper,workdir=/mnt/work" /mnt/root
@@ -18,6 +21,6 @@ cp "$file" "$root/tmp/"
 cp "$script" "$root/tmp/trial"
 ip link set lo up
 
-# None of the settings of whoever tries it.
+# Do not inherit the caller's environment.
 exec env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 \
   chroot "$root" /bin/bash /tmp/trial "/tmp/$(basename "$file")"

@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
-# Builds the image, and starts a member by it, without a network: container.sh PACKAGE. Where podman can build but not run, the member is
-# started in the files of the image as the image says.
+# Builds the image and runs a member from it without a network. If podman can build but not run
+# containers, the member runs in a chroot of the image, with the image's configuration.
+#
+# Usage: container.sh PACKAGE
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -13,14 +15,14 @@ gone() {
 }
 trap gone EXIT
 if ! why=$(podman run --rm --network none "$image" version 2>&1); then
-  echo "   podman can't run containers here (${why##*$'\n'}): a member is started in the files of the image instead"
+  echo "   podman cannot run containers here (${why##*$'\n'}); running the member in a chroot of the image instead"
   files=$(podman image mount "$image")
   settings=$(mktemp)
   said() { podman image inspect --format "$1" "$image"; }
   {
     echo "user=$(said '{{.Config.User}}') directory=$(said '{{.Config.WorkingDir}}')"
     echo "start='$(said '{{join .Config.Entrypoint " "}} {{join .Config.Cmd " "}}')'"
-    # Its first word says that the others are a command.
+    # Drop the first word, which is the health check's type (`CMD`).
     echo "health='$(said '{{join .Config.Healthcheck.Test " "}}' | cut -d' ' -f2-)'"
     echo "variables=($(said '{{join .Config.Env " "}}'))"
     printf 'trial() {\n  cat <<"TRIAL"\n%s\nTRIAL\n}\n' "$(cat packaging/trials/member.sh)"

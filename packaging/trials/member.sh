@@ -1,4 +1,4 @@
-# What somebody does in a container with a member.
+# Smoke test that runs inside the container: creates and deletes a stack.
 set -eu
 [ "$(id -un)" = anneal ]
 cat >greeting.yaml <<END

@@ -1,4 +1,4 @@
-# What somebody does with the Debian package, from its installation to its end.
+# Tests the Debian package's lifecycle: install, start, upgrade, remove and purge.
 set -euo pipefail
 package=$1
 unit=/usr/lib/systemd/system/anneal.service
@@ -10,15 +10,15 @@ resources:
   greeting: {type: 'Anneal::File', properties: {path: /srv/greeting, content: hello}}
 END
 
-# As systemd does by the unit.
+# Starts the member with the command and environment from the systemd unit.
 start() {
   local command
   command=$(sed -n 's/^ExecStart=//p' "$unit")
-  # shellcheck disable=SC2046 # words are words
+  # shellcheck disable=SC2046 # word splitting is intended
   env $(sed -n 's/^Environment=//p' "$unit") ${command% \$ANNEAL_FLAGS} &
   member=$!
   until anneal cluster status >/dev/null 2>&1; do
-    kill -0 "$member" || { echo "the member has ended" >&2; exit 1; }
+    kill -0 "$member" || { echo "the member exited unexpectedly" >&2; exit 1; }
     sleep 0.2
   done
 }
@@ -30,7 +30,7 @@ start
 anneal stack create greeting -f greeting.yaml --wait
 [ "$(cat /srv/greeting)" = hello ]
 
-# What somebody has configured stays, and so does what the member has stored.
+# An upgrade must preserve the configuration and the member's data.
 echo 'capacity = 7' >>/etc/anneal/anneal.toml
 stop
 dpkg -i "$package"

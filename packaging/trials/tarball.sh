@@ -1,4 +1,4 @@
-# The tarball alone in an empty directory, which is all that its programs see.
+# Runs the tarball's binary in an empty chroot, to check that it has no runtime dependencies.
 set -euo pipefail
 chroot=$(command -v chroot)
 mkdir -p /tmp/empty/{proc,dev,tmp}
@@ -17,7 +17,7 @@ anneal config check anneal.toml
 env -i "$chroot" /tmp/empty /bin/anneal serve --config anneal.toml &
 member=$!
 until anneal cluster status >/dev/null 2>&1; do
-  kill -0 "$member" || { echo "the member has ended" >&2; exit 1; }
+  kill -0 "$member" || { echo "the member exited unexpectedly" >&2; exit 1; }
   sleep 0.2
 done
 anneal stack create greeting -f greeting.yaml --wait

@@ -1,4 +1,4 @@
-"""One cloud to talk to: logs in, finds the services, sends requests."""
+"""A minimal OpenStack client: authentication, service discovery and requests."""
 
 import json
 import time
@@ -8,14 +8,14 @@ import urllib.request
 from dataclasses import dataclass, field
 from typing import Any
 
-# What the microversion header calls the services that have one.
+# Service names for the microversion header, for services that support microversions.
 VERSIONED = {"compute": "compute", "block-storage": "volume"}
 PATIENCE = 120.0
 
 
 @dataclass(frozen=True)
 class Answer:
-    """What came back: the body is parsed if it was JSON."""
+    """An HTTP response. A JSON body is parsed."""
 
     status: int
     headers: dict[str, str]
@@ -23,7 +23,7 @@ class Answer:
 
 
 def send(method: str, url: str, body: Any = None, headers: dict[str, str] | None = None) -> Answer:
-    """Sends one request; an error status is an answer too."""
+    """Sends a request and returns the response, even for an error status."""
     data = None if body is None else json.dumps(body).encode()
     every = {"Accept": "application/json", "Content-Type": "application/json"}
     request = urllib.request.Request(url, data, {**every, **(headers or {})}, method=method)
@@ -36,7 +36,7 @@ def send(method: str, url: str, body: Any = None, headers: dict[str, str] | None
 
 
 def understood(status: int, headers: dict[str, str], raw: bytes) -> Answer:
-    """The answer with its body parsed."""
+    """Builds a response, parsing the body if it is JSON."""
     lower = {name.lower(): value for name, value in headers.items()}
     try:
         return Answer(status, lower, json.loads(raw) if raw else None)
@@ -46,7 +46,7 @@ def understood(status: int, headers: dict[str, str], raw: bytes) -> Answer:
 
 @dataclass
 class Cloud:
-    """A cloud with the users `demo` and `admin`, as both the real and the other one have them."""
+    """A real or fake cloud with the users `demo` and `admin`."""
 
     name: str
     auth_url: str
@@ -57,7 +57,7 @@ class Cloud:
     users: dict[str, str] = field(default_factory=dict)
 
     def log_in(self, user: str) -> Answer:
-        """Gets a token for a user and its project, and the catalog."""
+        """Fetches a project-scoped token and the service catalog for a user."""
         domain = {"id": "default"}
         who = {"name": user, "domain": domain, "password": self.password}
         said = {
@@ -79,11 +79,11 @@ class Cloud:
         return answer
 
     def has(self, service: str) -> bool:
-        """Whether the catalog has a service."""
+        """Returns whether the catalog lists a service."""
         return any(kind == service for _, kind in self.endpoints)
 
     def call(self, user: str, service: str, method: str, path: str, body: Any, version: str) -> Answer:
-        """Sends one request to a service as a user."""
+        """Sends a request to a service as the given user."""
         if user not in self.tokens:
             self.log_in(user)
         headers = {"X-Auth-Token": self.tokens[user]}
@@ -92,7 +92,7 @@ class Cloud:
         return send(method, self.endpoints[user, service] + path, body, headers)
 
     def wait(self, user: str, service: str, path: str, wanted: str) -> Answer:
-        """Asks until the object has that status, or is gone."""
+        """Polls until the object reaches the given status or is deleted."""
         end = time.monotonic() + PATIENCE
         while True:
             answer = self.call(user, service, "GET", path, None, "")

@@ -1,4 +1,4 @@
-"""Sends the same calls to a real OpenStack and to the stand-in, and prints where the answers differ."""
+"""Sends the same requests to a real and a fake OpenStack, and prints the differences."""
 
 import argparse
 import json
@@ -16,7 +16,7 @@ import routing
 from cloud import Answer, Cloud
 from story import Call, filled
 
-# What is never the same twice, and the word that stands for it.
+# Patterns for values that vary between runs, and their placeholders.
 VOLATILE = [
     (re.compile(r"https?://[^/\s\"']+(/(identity|image|compute|network|volume)(?=/|$))?"), "URL"),
     (re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}"), "ID"),
@@ -31,7 +31,7 @@ VOLATILE = [
     (re.compile(r"fd00:9:[0-9a-f:]+(?!/)"), "IP"),
 ]
 
-# Fields whose value is the cloud's own affair; that they are there is compared all the same.
+# Fields with deployment-specific values. Only their presence is compared.
 OPAQUE = {
     "adminPass",
     "audit_ids",
@@ -49,7 +49,7 @@ OPAQUE = {
     "standard_attr_id",
 }
 
-# Calls that are answered differently for a reason.
+# Calls whose responses are expected to differ.
 KNOWN = {
     "network extension": "names of extensions are not told",
     "compute access_again": "Nova tells its own number of the flavor",
@@ -65,12 +65,12 @@ KNOWN = {
     "balancers lb_there": "the same",
 }
 
-# Lists that come in the order of random ids.
+# Lists that are ordered by random IDs.
 UNORDERED = {"roles", "security_group_rules"}
 
 STORIES = {"network": [*network.STORY, *routing.STORY], "compute": compute.STORY, "others": others.STORY, "objects": objects.STORY, "balancers": objects.BALANCERS}
 
-# Where to look for what a story left behind, in the order in which it can go.
+# Collections to search for a scenario's leftover objects, in deletion order.
 LEFT = [
     ("compute", "/servers", "servers"),
     ("block-storage", "/snapshots", "snapshots"),
@@ -86,19 +86,19 @@ LEFT = [
 
 
 def steady(text: str) -> str:
-    """The text without what is never the same twice."""
+    """Replaces values that vary between runs with placeholders."""
     for pattern, word in VOLATILE:
         text = pattern.sub(word, text)
     return text
 
 
 def in_order(items: list[Any]) -> list[Any]:
-    """The elements in an order that doesn't depend on what is never the same twice."""
+    """Sorts the elements in an order that is stable across runs."""
     return sorted(items, key=lambda item: steady(json.dumps(item, sort_keys=True)))
 
 
 def differences(real: Any, other: Any, place: str = "") -> Iterator[str]:
-    """Where the second value isn't like the first."""
+    """Finds the differences between two values."""
     if isinstance(real, dict) and isinstance(other, dict):
         for key in real:
             if key not in other:
@@ -125,7 +125,7 @@ def differences(real: Any, other: Any, place: str = "") -> Iterator[str]:
 
 
 class Teller:
-    """Tells a story to one cloud, and remembers the answers by the names of the calls."""
+    """Runs a scenario against a cloud and records the responses by call name."""
 
     def __init__(self, cloud: Cloud) -> None:
         self.cloud = cloud
@@ -137,7 +137,7 @@ class Teller:
         }
 
     def tell(self, _story: str, call: Call) -> Answer | None:
-        """Sends one call; nothing when it refers to an answer that wasn't given."""
+        """Sends a call, or returns `None` if the call references a missing response."""
         try:
             path, body = filled(call.path, self.known), filled(call.body, self.known)
         except (KeyError, IndexError, TypeError):
@@ -151,7 +151,7 @@ class Teller:
         return answer
 
     def tidy(self) -> None:
-        """Deletes what a story left, whatever became of it: everything whose name begins with `cmp-`."""
+        """Deletes a scenario's leftover objects, identified by the name prefix `cmp-`."""
         for service, path, key in LEFT:
             for user in ("demo", "admin"):
                 answer = self.cloud.call(user, service, "GET", path, None, "")
@@ -162,20 +162,20 @@ class Teller:
 
 
 class Saved:
-    """The answers that a real cloud gave another time, by story and call."""
+    """Responses recorded earlier from a real cloud, by scenario and call."""
 
     def __init__(self, path: str) -> None:
         with open(path, encoding="utf-8") as file:
             self.answers: dict[str, Any] = json.load(file)
 
     def tell(self, story: str, call: Call) -> Answer | None:
-        """The answer to one call."""
+        """Returns the recorded response to a call."""
         found = self.answers.get(f"{story} {call.name}")
         return Answer(found[0], {}, found[1]) if found else None
 
 
 def main() -> int:
-    """Compares; the exit status says whether anything differs."""
+    """Runs the comparison. The exit status is nonzero if any response differs."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("stand_in", nargs="?", help="the stand-in's auth URL; without one, the real answers are printed")
     parser.add_argument("--real", default=os.environ.get("OS_AUTH_URL"), help="the real cloud's auth URL")
@@ -214,7 +214,7 @@ def main() -> int:
 
 
 def compared(real: Answer | None, other: Answer | None) -> Iterator[str]:
-    """Where two answers differ."""
+    """Finds the differences between two responses."""
     if real is None or other is None:
         if real is not other:
             yield f"{'the stand-in' if other is None else 'the real one'} had no answer to refer to"
@@ -225,7 +225,7 @@ def compared(real: Answer | None, other: Answer | None) -> Iterator[str]:
 
 
 def shown(call: Call, answer: Answer | None) -> list[str]:
-    """What the real cloud answered."""
+    """Formats a call's request body and the real cloud's response for display."""
     said = [json.dumps(call.body)] if call.body else []
     return [*said, f"{answer.status} {json.dumps(answer.body)}"] if answer else said
 

@@ -1,4 +1,4 @@
-"""Stories of Nova."""
+"""Nova scenarios."""
 
 from typing import Any
 
@@ -9,7 +9,7 @@ KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJmVvl0RkfHDwZfLNfZfDgBhGxOSAFfOFrpQG
 
 
 def ask(name: str, method: str, path: str, body: Any = None, version: str = "2.96", user: str = "demo") -> Call:
-    """A call of Nova."""
+    """Builds a Nova call."""
     return Call(name, "compute", method, path, body, version, user)
 
 
@@ -110,7 +110,7 @@ GROUPS = [
 
 
 def server(name: str, **more: Any) -> dict[str, Any]:
-    """The body of a small server without ports."""
+    """Returns the request body for a small server without ports."""
     said = {"name": name, "flavorRef": "{nano.flavors.0.id}", "imageRef": "{tiny.images.0.id}", "networks": "none"}
     return {"server": {**said, **more}}
 

@@ -1,4 +1,4 @@
-"""Stories of Neutron."""
+"""Neutron scenarios."""
 
 from typing import Any
 
@@ -8,7 +8,7 @@ NOBODY = "00000000-0000-4000-8000-000000000000"
 
 
 def ask(name: str, method: str, path: str, body: Any = None, user: str = "demo") -> Call:
-    """A call of Neutron."""
+    """Builds a Neutron call."""
     return Call(name, "network", method, f"/v2.0{path}", body, user=user)
 
 

@@ -1,4 +1,4 @@
-"""Stories of what is one object each, by service: Neutron's lesser objects, and what administrators make."""
+"""Single-object scenarios by service: less common Neutron objects and admin-only objects."""
 
 from typing import Any
 
@@ -8,7 +8,7 @@ NOBODY = "00000000-0000-4000-8000-000000000000"
 
 
 def asks(service: str, prefix: str = "") -> Any:
-    """A way to write calls of one service, which administrators make."""
+    """Returns a builder for admin calls to a service."""
 
     def ask(name: str, method: str, path: str, body: Any = None, version: str = "", user: str = "admin") -> Call:
         return Call(name, service, method, prefix + path, body, version, user)
@@ -24,12 +24,12 @@ balancer = asks("load-balancer", "/v2/lbaas")
 
 
 def ready(name: str) -> Call:
-    """Waits until the load balancer is through with a change."""
+    """Waits until the load balancer has applied a change."""
     return Call(name, "load-balancer", "GET", "/v2/lbaas/loadbalancers/{lb.id}", user="admin", until="ACTIVE")
 
 
 def life(ask: Any, name: str, path: str, key: str, said: dict[str, Any], changes: dict[str, Any], change: str = "PUT") -> list[Call]:
-    """One object from its creation to its end."""
+    """Returns the calls for an object's lifecycle, from creation to deletion."""
     place = f"{path}/{{{name}.id}}"
     calls = [
         ask(name, "POST", path, {key: said}),
@@ -42,7 +42,7 @@ def life(ask: Any, name: str, path: str, key: str, said: dict[str, Any], changes
 
 
 def end(ask: Any, name: str, path: str) -> list[Call]:
-    """The end of an object."""
+    """Returns the calls that delete an object."""
     return [ask(f"{name}_delete", "DELETE", f"{path}/{{{name}.id}}"), ask(f"{name}_gone", "GET", f"{path}/{{{name}.id}}")]
 
 
@@ -361,7 +361,7 @@ OF_BALANCERS = [
     *end(network, "ground", "/networks"),
 ]
 
-# How far an object is that was just made depends on the cloud.
+# The status of a newly created object depends on the cloud.
 BALANCERS = [call for call in OF_BALANCERS if not call.name.endswith("_get")]
 
 STORY = [*QOS, *TRUNKS, *ADMIN, *PEOPLE]

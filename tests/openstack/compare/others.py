@@ -1,4 +1,4 @@
-"""Stories of Cinder, Glance and Keystone."""
+"""Cinder, Glance and Keystone scenarios."""
 
 from typing import Any
 
@@ -8,7 +8,7 @@ NOBODY = "00000000-0000-4000-8000-000000000000"
 
 
 def ask(name: str, method: str, path: str, body: Any = None, version: str = "", user: str = "demo") -> Call:
-    """A call of Cinder."""
+    """Builds a Cinder call."""
     return Call(name, "block-storage", method, path, body, version, user)
 
 

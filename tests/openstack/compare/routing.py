@@ -1,4 +1,4 @@
-"""More stories of Neutron: security groups, routers, floating IPs. They go on where those of `network` end."""
+"""Neutron scenarios that continue `network`: security groups, routers and floating IPs."""
 
 from network import NOBODY, ask
 

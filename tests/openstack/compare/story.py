@@ -1,16 +1,16 @@
-"""What a comparison sends: stories are lists of calls, and later calls can name what earlier ones answered."""
+"""Scenario definitions. A scenario is a list of calls that can reference earlier responses."""
 
 import re
 from dataclasses import dataclass
 from typing import Any
 
-# `{port.id}` is the field `id` of the object that the call named `port` answered with.
+# `{port.id}` expands to the `id` field in the response to the call named `port`.
 REFERENCE = re.compile(r"\{([a-z0-9_]+(?:\.[^{}.]+)*)\}")
 
 
 @dataclass(frozen=True)
 class Call:
-    """One request to a service; with `until`, one that is repeated until the object has that status or is `gone`."""
+    """A request to a service. With `until`, polls until the object has that status or is `gone`."""
 
     name: str
     service: str
@@ -23,7 +23,7 @@ class Call:
 
 
 def filled(value: Any, known: dict[str, Any]) -> Any:
-    """The value with its references resolved; one that is all of a text keeps its type."""
+    """Resolves references in a value. A reference that spans a whole string keeps its type."""
     if isinstance(value, dict):
         return {filled(key, known): filled(one, known) for key, one in value.items()}
     if isinstance(value, list):
@@ -37,7 +37,7 @@ def filled(value: Any, known: dict[str, Any]) -> Any:
 
 
 def found(reference: str, known: dict[str, Any]) -> Any:
-    """What a reference stands for; lists are walked by number."""
+    """Returns the value of a reference. Numeric path segments index into lists."""
     first, *path = reference.split(".")
     value = known[first]
     if isinstance(value, dict) and len(value) == 1 and path and path[0] not in value:
